@@ -388,15 +388,9 @@ def _no_majority(layout: ClusterLayout) -> str:
 
 
 def _show_welcome(layout: ClusterLayout, *, ready_s: float | None, console: str | None) -> None:
-    import trio
+    from raftkafka.cluster.screen import nodes_table, welcome
 
-    from raftkafka.cluster.screen import welcome
-    from raftkafka.cluster.snapshot import all_views
-    from raftkafka.cluster.status import nodes_now
-
-    running_nodes = [node for node in layout.nodes if process_state(node) is ProcessState.RUNNING]
-    views = trio.run(lambda: all_views(running_nodes, with_partitions=False))
-    nodes = nodes_now(layout, views=views)
+    nodes = nodes_table(layout, Nodes(layout).snapshot())
     print(welcome(layout, nodes=nodes, version=metadata.version("raftkafka"), ready_s=ready_s, console=console))
 
 

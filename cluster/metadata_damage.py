@@ -45,30 +45,37 @@ def notices_missing_log(node: NodeLayout) -> bool:
 
 def can_elect_leader(layout: ClusterLayout, running: Sequence[NodeLayout]) -> bool:
     """Whether these nodes include a majority of the controllers. A rejoining controller does not count."""
-    rejoining = _rejoining_voters(layout)
+    rejoining = rejoining_voters(layout)
     return sum(node.is_controller and node not in rejoining for node in running) > len(layout.controllers) // 2
 
 
-def rejoining_report(layout: ClusterLayout) -> str:
+def rejoining_explanation(layout: ClusterLayout) -> str:
     """Names each voter whose metadata log is damaged, and what it needs in order to rejoin. Returns an empty string if there is none."""
-    rejoining = _rejoining_voters(layout)
+    rejoining = rejoining_voters(layout)
     if not rejoining:
         return ""
     lines = [f"The metadata log of node {node.node_id} is damaged: {damage_of(node)}" for node in rejoining]
-    intact = [node for node in layout.controllers if node not in rejoining]
-    if not can_elect_leader(layout, intact):
+    if not can_elect_leader(layout, layout.controllers):
         return "\n".join([*lines, f"The intact voters are not a majority, so the quorum cannot recover by itself. See {MANUAL_REPAIR}."])
     lines.append("A damaged node fetches the log again, and counts as a voter only after that. For this, ALL other voters must be running.")
-    # The intact voters come first, because a damaged node cannot register without them.
-    commands = [command for node in (*intact, *rejoining) if (command := _command_to_run(node))]
-    if commands:
-        lines.append("A node that finds no quorum leader exits after 60 s by default. Run:")
-        lines += [f"  {command}" for command in commands]
+    lines.append("A node that finds no quorum leader exits after 60 s by default.")
     return "\n".join(lines)
 
 
-def _rejoining_voters(layout: ClusterLayout) -> list[NodeLayout]:
-    """A sole voter is left out, because it needs no other node to rejoin."""
+def rejoining_report(layout: ClusterLayout) -> str:
+    """Returns the `rejoining_explanation` with the commands that bring the voters back, for a command that starts nodes."""
+    explanation = rejoining_explanation(layout)
+    if not explanation or not can_elect_leader(layout, layout.controllers):
+        return explanation
+    # The intact voters come first, because a damaged node cannot register without them.
+    rejoining = rejoining_voters(layout)
+    voters = sorted(layout.controllers, key=lambda node: node in rejoining)
+    commands = [f"  {command}" for node in voters if (command := _command_to_run(node))]
+    return "\n".join([f"{explanation} Run:", *commands]) if commands else explanation
+
+
+def rejoining_voters(layout: ClusterLayout) -> list[NodeLayout]:
+    """Returns the voters whose metadata log is damaged. A sole voter is left out, because it needs no other node to rejoin."""
     voters = voters_of(layout)
     return [node for node in voters if damage_of(node)] if len(voters) > 1 else []
 

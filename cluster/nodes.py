@@ -48,6 +48,7 @@ from raftkafka.faults.kinds import Needs
 
 if TYPE_CHECKING:  # imported on first use, because a command that only sends a signal should start quickly
     from raftkafka.cluster.snapshot import ClusterView
+    from raftkafka.cluster.state.snapshot import Snapshot
 
 RAFTKAFKA, APACHE_KAFKA = "raftkafka", "Apache Kafka"
 
@@ -282,10 +283,15 @@ class Nodes:
 
         return best_view(self.views(except_for=except_for))
 
+    def snapshot(self, *, except_for: Collection[int] = ()) -> Snapshot:
+        """Returns the state of the cluster. The nodes `except_for` are not queried."""
+        from raftkafka.cluster.state.survey import take_snapshot
+
+        return take_snapshot(self.layout, except_for=except_for, reads_data=self.foreign_command is None)
+
     def is_healthy(self, *, except_for: Collection[int] = ()) -> bool:
-        """Whether every node is unfenced, and every partition has a leader and a full ISR. The nodes `except_for` are not queried."""
-        view = self.view(except_for=except_for)
-        return view is not None and view.all_unfenced(self.node_ids) and all(each.healthy for each in view.partitions)
+        """Whether every node works and is unfenced, and every replica is in sync. The nodes `except_for` are not queried."""
+        return self.snapshot(except_for=except_for).is_in_sync
 
 
 def _reap(pid: int | None) -> None:

@@ -10,7 +10,7 @@
     a stopped node without a partition's log        a notice says that the node copies it again (`report_deleted_logs`)
     a stopped controller without a metadata log     a notice says that the node fetches it again (`report_deleted_metadata_log`)
     a fault whose injector was killed               `up` names it, and `heal` undoes it (`report_abandoned_faults`)
-    a running node without a partition's log        `up`, `start` and `status` report it (`deleted_logs_report`)
+    a running node without a partition's log        `up`, `start` and `status` report it (`deleted_logs_of`)
 
 What cannot be repaired without losing data is reported before a node starts (`start_checks`).
 """
@@ -143,7 +143,7 @@ def restore_security(layout: ClusterLayout) -> None:
 
 def report_deleted_logs(node: NodeLayout) -> None:
     """Prints a notice if a partition's log was deleted from a stopped node. The node finds that out itself when it starts."""
-    if deleted := _deleted_logs(node):
+    if deleted := deleted_logs_of(node):
         _notice(f"{deleted}. Node {node.node_id} copies the records from another replica. Without one, they are lost.")
 
 
@@ -188,7 +188,7 @@ def require_logs(node: NodeLayout) -> None:
 def deleted_logs_report(node: NodeLayout) -> str:
     """Names the deleted logs of a running node and the remedy, if there are any. The node notices them only at its next write."""
     kill, start = (advise(node.cluster, target, NODE=node.node_id) for target in ("kill", "start"))
-    deleted = _deleted_logs(node)
+    deleted = deleted_logs_of(node)
     if not deleted:
         return ""
     return (
@@ -197,7 +197,7 @@ def deleted_logs_report(node: NodeLayout) -> str:
     )
 
 
-def _deleted_logs(node: NodeLayout) -> str:
+def deleted_logs_of(node: NodeLayout) -> str:
     """Names the logs that are in the node's latest checkpoint but not on its disk, or returns an empty string."""
     from raftkafka.storage.checkpoints import HIGH_WATERMARK_FILE, decode_offsets
     from raftkafka.storage.directories.names import partition_of

@@ -2,45 +2,38 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 
 from raftkafka.base.tables import table
 from raftkafka.cluster.advertising import advertised_address
 from raftkafka.cluster.hints import advise, short_path
-from raftkafka.cluster.layout import ClusterLayout, NodeLayout, NodeState
-from raftkafka.cluster.log_causes import cause_of, has_listened
+from raftkafka.cluster.layout import ClusterLayout, NodeState
+from raftkafka.cluster.log_causes import cause_of
 from raftkafka.cluster.node_files import http_address, settings_of
-from raftkafka.cluster.node_health import network_faults, node_health
-from raftkafka.cluster.processes import ProcessState
+from raftkafka.cluster.processes import pid_of
 from raftkafka.cluster.securing import how_to_connect, is_secured
 from raftkafka.cluster.settings import is_like_kafka
-from raftkafka.cluster.snapshot import ClusterView, best_view
+from raftkafka.cluster.snapshot import ClusterView, QuorumView
+from raftkafka.cluster.state.nodes import NodeHealth, NodeSnapshot
+from raftkafka.cluster.state.snapshot import Snapshot
 
 LIKE_KAFKA = "mode       like Apache Kafka: replacing a crashed leader takes about 9 s"
 
 
-def nodes_table(
-    layout: ClusterLayout,
-    *,
-    states: Mapping[int, ProcessState],
-    pids: Mapping[int, int | None],
-    views: Mapping[int, ClusterView | None],
-    accepting: Collection[int] = (),
-) -> str:
-    """Returns a row for each node with its roles, state, addresses and pid. `accepting` are nodes without a view that accept clients."""
-    view = best_view(views)
+def nodes_table(layout: ClusterLayout, snapshot: Snapshot) -> str:
+    """Returns a row for each node with its roles, state, addresses and pid."""
     rows = [["NODE", "ROLES", "STATE", "QUORUM", "ADDRESS", "CONTROLLER", "PID"]]
-    for node in layout.nodes:
-        pid = pids[node.node_id]
+    for seen in snapshot.nodes:
+        node = layout.node(seen.node_id)
         rows.append(
             [
                 str(node.node_id),
                 "+".join(node.roles),
-                _node_state(node, states[node.node_id], views.get(node.node_id), view, node.node_id in accepting),
-                _quorum_role(node, states[node.node_id], view),
+                seen.health.word if node.state is NodeState.MEMBER else f"{seen.health.word}, {node.state.value}",
+                _quorum_role(seen, snapshot.quorum),
                 node.address,
                 node.controller_address if node.is_controller else "-",
-                "-" if pid is None else str(pid),
+                str(pid_of(node) or "-"),
             ]
         )
     return table(rows)
@@ -109,22 +102,9 @@ def causes_report(layout: ClusterLayout) -> str:
     return "\n".join(f"{'node' if len(ids) == 1 else 'nodes'} {','.join(ids)}: {cause}" for cause, ids in nodes_of.items())
 
 
-def _node_state(node: NodeLayout, process: ProcessState, own: ClusterView | None, best: ClusterView | None, is_accepting: bool) -> str:
-    """Returns the node's state, and whether it is joining or leaving."""
-    state = node_health(
-        process,
-        has_controller=own is not None and best is not None and best.quorum.leader_id >= 0,
-        is_fenced=best is not None and bool(best.fenced.get(node.node_id)),
-        is_cut=bool(network_faults(node)[0]),
-        accepts_connections=own is not None or is_accepting,
-        is_starting=own is None and not has_listened(node),
-    ).word
-    return state if node.state is NodeState.MEMBER else f"{state}, {node.state.value}"
-
-
-def _quorum_role(node: NodeLayout, process: ProcessState, view: ClusterView | None) -> str:
-    if view is None or process is ProcessState.STOPPED:
+def _quorum_role(node: NodeSnapshot, quorum: QuorumView) -> str:
+    if quorum.leader_id < 0 or node.health is NodeHealth.DOWN:
         return "-"
-    if view.quorum.leader_id == node.node_id:
+    if quorum.leader_id == node.node_id:
         return "leader"
-    return "follower" if node.node_id in view.quorum.end_offsets or not view.quorum.end_offsets else "observer"
+    return "follower" if node.node_id in quorum.end_offsets or not quorum.end_offsets else "observer"

@@ -1,6 +1,7 @@
-"""The cluster snapshot: brokers, quorum and partitions, as the nodes report them over the Kafka protocol.
+"""One node's view of the cluster: the brokers, the quorum and the partitions, as it reports them over the Kafka protocol.
 
-`cluster status`, the console, test clusters, chaos runs and the scaling commands (`elastic.describe`) all use these types.
+A view may be stale. `state` combines the views of all nodes into the snapshot that users see. Faults and the scaling commands
+(`elastic.describe`) use views directly.
 
 Invariants
 - A node that does not respond in time, or whose port another cluster has taken, has the view None. This is not an error.
@@ -15,12 +16,13 @@ from typing import Any
 import attrs
 import trio
 
-from raftkafka.base.errors import PeerError
+from raftkafka.base.errors import ErrorCode, PeerError
 from raftkafka.base.ids import PartitionKey, TopicId, TopicPartition
 from raftkafka.client.connection import BrokerConnection, RequestFailed, WrongCluster, connect
 from raftkafka.cluster.layout import HOST, ClusterError, ClusterLayout, NodeLayout
 from raftkafka.cluster.processes import pid_of
 from raftkafka.cluster.securing import security_of
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 from raftkafka.protocol.messages.describe_failures import DescribeFailuresRequest, DescribeFailuresResponse
 from raftkafka.protocol.messages.describe_quorum import (
@@ -35,6 +37,7 @@ from raftkafka.protocol.messages.describe_topic_partitions import (
     DescribeTopicPartitionsResponse,
     TopicRequest,
 )
+from raftkafka.protocol.messages.list_groups import ListGroupsRequest
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataResponse
 
 METADATA_TOPIC = "__cluster_metadata"
@@ -57,6 +60,11 @@ class QuorumView:
     end_offsets: Mapping[int, int]
     voters: Mapping[int, bytes] = attrs.field(factory=dict, eq=False, metadata=_NOT_IN_JSON)
     """The directory id of each voter, by node id."""
+    is_hidden: bool = attrs.field(default=False, metadata=_NOT_IN_JSON)
+    """Whether the node has a session with a controller, but does not describe the quorum to this client."""
+
+
+NO_QUORUM = QuorumView(leader_id=-1, leader_epoch=-1, high_watermark=-1, end_offsets={})
 
 
 @attrs.frozen(kw_only=True)
@@ -164,7 +172,7 @@ async def view_of(node: NodeLayout, *, with_partitions: bool, timeout_s: float =
                 HOST, node.port, client_id="raftkafka-cluster", timeout_s=timeout_s, security=security_of(node.directory.parent)
             ) as connection:
                 view = await view_over(connection, with_partitions=with_partitions)
-                return await _with_failures(view, connection) if with_partitions else view
+                return await with_failures(view, connection) if with_partitions else view
     except (RequestFailed, PeerError):
         return None
     return None
@@ -247,7 +255,17 @@ async def _fenced(connection: BrokerConnection) -> dict[int, bool]:
 
 async def quorum_over(connection: BrokerConnection) -> QuorumView:
     """Returns only the quorum part of the connected node's view."""
-    return parse_quorum(await connection.request(quorum_request()))
+    if ApiKey.DESCRIBE_QUORUM in connection.broker_versions:
+        response: DescribeQuorumResponse = await connection.request(quorum_request())
+        if response.error_code != ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
+            return parse_quorum(response)
+    return attrs.evolve(NO_QUORUM, is_hidden=await has_session(connection))
+
+
+async def has_session(connection: BrokerConnection) -> bool:
+    """Returns whether a broker has a session with the controller. The request needs no permission, and its response is empty."""
+    response = await connection.request(ListGroupsRequest(states_filter=["Dead"]))
+    return bool(response.error_code != ErrorCode.COORDINATOR_NOT_AVAILABLE)
 
 
 def quorum_request() -> DescribeQuorumRequest:
@@ -266,10 +284,10 @@ def parse_quorum(response: DescribeQuorumResponse) -> QuorumView:
                 end_offsets={each.replica_id: each.log_end_offset for each in partition.current_voters},
                 voters={each.replica_id: each.replica_directory_id for each in partition.current_voters},
             )
-    return QuorumView(leader_id=-1, leader_epoch=-1, high_watermark=-1, end_offsets={})
+    return NO_QUORUM
 
 
-async def _with_failures(view: ClusterView, connection: BrokerConnection) -> ClusterView:
+async def with_failures(view: ClusterView, connection: BrokerConnection) -> ClusterView:
     """Adds the node's failure count. An older node does not support DescribeFailures and closes the connection."""
     try:
         response: DescribeFailuresResponse = await connection.request(DescribeFailuresRequest())

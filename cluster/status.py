@@ -7,30 +7,31 @@ import datetime
 import json
 import sys
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 import attrs
-import trio
 
-from raftkafka.base.errors import PeerError
-from raftkafka.client.connection import RequestFailed, connect
-from raftkafka.cluster.hints import advise
-from raftkafka.cluster.layout import HOST, ClusterLayout, NodeLayout, existing_layout
-from raftkafka.cluster.metadata_damage import can_elect_leader, rejoining_report
-from raftkafka.cluster.processes import ProcessState, pid_of, process_state
-from raftkafka.cluster.repair import deleted_logs_report
+from raftkafka.cluster.hints import counted, listed
+from raftkafka.cluster.layout import ClusterLayout, existing_layout
+from raftkafka.cluster.metadata_damage import rejoining_explanation
 from raftkafka.cluster.replica_damage import damaged_replicas_report
 from raftkafka.cluster.screen import causes_report, failures_report, nodes_table, quorum_line
-from raftkafka.cluster.securing import security_of
-from raftkafka.cluster.snapshot import ClusterView, all_views, best_view
-from raftkafka.cluster.topics_screen import offline_logs_report, partitions_report, waiting_report
-
-_HANDSHAKE_S = 1.0
+from raftkafka.cluster.state.advice import Step, recovery_steps, restart_steps
+from raftkafka.cluster.state.nodes import NodeHealth
+from raftkafka.cluster.state.snapshot import Health, Snapshot
+from raftkafka.cluster.state.survey import take_snapshot
+from raftkafka.cluster.topics_screen import (
+    describe_offline_logs,
+    offline_logs_report,
+    partitions_report,
+    unclean_election_report,
+    waiting_report,
+)
 
 
 @attrs.frozen(kw_only=True)
 class Status:
-    """The state of a cluster as text, and as one `line` of JSON. `answered` is false if no node responded."""
+    """The state of a cluster as text, and as one `line` of JSON. `answered` is false if no node reaches an active controller."""
 
     answered: bool
     text: str
@@ -39,30 +40,48 @@ class Status:
 
 def status_of(layout: ClusterLayout, *, everything: bool = False) -> Status:
     """Queries every running node. With `everything`, the text has a row for every partition."""
-    running_nodes = [node for node in layout.nodes if process_state(node) is ProcessState.RUNNING]
-    views = trio.run(lambda: all_views(running_nodes))
-    view = best_view(views)
-    paragraphs = [nodes_now(layout, views=views)]
-    deleted = [f"warning: {problem}" for node in running_nodes if (problem := deleted_logs_report(node))]
-    rejoining = rejoining_report(layout)
+    return describe(layout, take_snapshot(layout), everything=everything)
+
+
+def describe(layout: ClusterLayout, snapshot: Snapshot, *, everything: bool = False) -> Status:
+    """Formats a snapshot. The text first says what is wrong, and then lists the commands that help, in the order in which to run them."""
+    view = snapshot.view
+    paragraphs = [nodes_table(layout, snapshot)]
     if view is None:
-        paragraphs.append(causes_report(layout))
-        if not rejoining or can_elect_leader(layout, running_nodes):  # Otherwise `rejoining` has the remedy, and a restart would not help.
-            paragraphs.append(_advice(layout, running_nodes))
+        paragraphs += [causes_report(layout), _no_controller_report(layout, snapshot)]
     else:
-        waiting = waiting_report(layout, view.partitions, fenced=view.fenced, running=[node.node_id for node in running_nodes])
-        partitions = partitions_report(view.partitions, everything=everything, has_deleted_logs=bool(deleted))
-        paragraphs += [quorum_line(view), partitions, waiting, offline_logs_report(layout, view)]
-    damaged_replicas = "\n".join(filter(None, map(damaged_replicas_report, running_nodes)))
-    paragraphs += [rejoining, damaged_replicas, failures_report(layout, views), *deleted]
-    is_healthy = view is not None and view.all_unfenced([node.node_id for node in layout.nodes]) and all(p.healthy for p in view.partitions)
-    return Status(
-        answered=view is not None,
-        text="\n\n".join(filter(None, paragraphs)),
-        line=json.dumps(
-            {"cluster": layout.name, "well": is_healthy and not deleted and not rejoining, "view": view.as_json() if view else None}
-        ),
-    )
+        confirmed = [partition.confirmed() for partition in snapshot.partitions]
+        paragraphs += [
+            quorum_line(view),
+            partitions_report(confirmed, everything=everything, has_deleted_logs=bool(snapshot.findings.deleted_logs)),
+            waiting_report(view.partitions),
+            offline_logs_report(layout, view),
+        ]
+    running = [layout.node(node.node_id) for node in snapshot.nodes if not node.report.is_halted]
+    paragraphs += [
+        "\n".join(filter(None, map(damaged_replicas_report, running))),
+        failures_report(layout, {node.node_id: node.report.responses.view for node in snapshot.nodes}),
+        rejoining_explanation(layout),
+        *_folder_reports(snapshot),
+        _advice(layout, snapshot),
+        "" if view is None else unclean_election_report(layout, view),
+    ]
+    fields = {"cluster": layout.name, "well": snapshot.health is Health.HEALTHY, "view": None if view is None else view.as_json()}
+    return Status(answered=view is not None, text="\n\n".join(filter(None, paragraphs)), line=json.dumps(fields))
+
+
+def short_diagnosis(snapshot: Snapshot) -> str:
+    """Says in a few sentences why not every replica is in sync, for the error of a test that has waited for that."""
+    sentences = [f"Node {node.node_id}: {node.health.word}." for node in snapshot.nodes if not node.is_active]
+    if snapshot.view is None:
+        return " ".join([*sentences, "No node reaches an active controller."])
+    if lacking := [str(partition.metadata.id) for partition in snapshot.partitions if not partition.is_fully_replicated]:
+        sentences.append(f"Offline or under-replicated: {listed(lacking)}.")
+    lost_logs = {node_id: describe_offline_logs(node_id, logs) for node_id, logs in snapshot.view.offline_logs().items()}
+    lost_logs |= snapshot.findings.deleted_logs
+    sentences += [f"Restart node {node_id}, because {reason}." for node_id, reason in lost_logs.items()]
+    sentences += [f"Node {node_id} is still fetching its damaged metadata log again." for node_id in snapshot.findings.rejoining]
+    return " ".join(sentences)
 
 
 def watch(name: str, *, every_s: float, as_json: bool, everything: bool = False) -> None:
@@ -77,43 +96,54 @@ def watch(name: str, *, every_s: float, as_json: bool, everything: bool = False)
         pass
 
 
-def nodes_now(layout: ClusterLayout, *, views: Mapping[int, ClusterView | None]) -> str:
-    """Returns the table of nodes with the current state of their processes."""
-    states = {node.node_id: process_state(node) for node in layout.nodes}
-    pids = {node.node_id: pid_of(node) for node in layout.nodes}
-    silent = [node for node in layout.nodes if states[node.node_id] is ProcessState.RUNNING and views.get(node.node_id) is None]
-    return nodes_table(layout, states=states, pids=pids, views=views, accepting=trio.run(_accepting, silent) if silent else ())
+def _no_controller_report(layout: ClusterLayout, snapshot: Snapshot) -> str:
+    """Says why no node can describe the cluster, as far as that is known."""
+    logs = f"The logs are in {layout.directory}."
+    if len(snapshot.ids_of(NodeHealth.DOWN)) == layout.node_count:
+        return f"No node responds, because all nodes are down. {logs}"
+    running = sum(node.report.is_controller and not node.report.is_halted for node in snapshot.nodes)
+    if running <= len(layout.controllers) // 2:
+        verb = "is" if running == 1 else "are"
+        problem = f"There is no active controller, because only {running} of {len(layout.controllers)} controllers {verb} running"
+        problem += ", which is no majority."
+    elif any(node.report.cut for node in snapshot.nodes):
+        problem = "There is no active controller, and a network partition separates the nodes."
+    else:
+        problem = "No node responds that reaches an active controller."
+    partitions = counted(len(snapshot.partitions), "partition") if snapshot.has_metadata else "the partitions"
+    return f"{problem}\nThe leaders and ISRs of {partitions} are unknown. {logs}"
 
 
-async def _accepting(nodes: Sequence[NodeLayout]) -> list[int]:
-    """Returns the ids of the nodes that complete a client's handshake. A view needs a controller, but a handshake does not."""
-    found = []
-
-    async def attempt(node: NodeLayout) -> None:
-        security = security_of(node.directory.parent)
-        with contextlib.suppress(RequestFailed, PeerError), trio.move_on_after(_HANDSHAKE_S):
-            async with connect(HOST, node.port, client_id="raftkafka-cluster", timeout_s=_HANDSHAKE_S, security=security):
-                found.append(node.node_id)
-
-    async with trio.open_nursery() as nursery:
-        for node in nodes:
-            nursery.start_soon(attempt, node)
-    return found
-
-
-def _advice(layout: ClusterLayout, running: Sequence[NodeLayout]) -> str:
-    """Says what to do when no node responds."""
-    start, voters = f"`{advise(layout.name, 'cluster')}`", sum(node.is_controller for node in running)
-    if not running:
-        return f"No node responds. Start the cluster with {start}; the logs are in {layout.directory}."
-    if voters <= len(layout.controllers) // 2:
-        return (
-            f"No node can describe the cluster, because only {voters} of {len(layout.controllers)} controllers "
-            f"{'is' if voters == 1 else 'are'} running, which is no majority.\n"
-            f"{start} starts the nodes that are down; the logs are in {layout.directory}."
+def _folder_reports(snapshot: Snapshot) -> Iterator[str]:
+    """Yields a paragraph for each problem that only the cluster's folder shows."""
+    findings = snapshot.findings
+    for node_id, deleted in findings.deleted_logs.items():
+        yield (
+            f"warning: {deleted} while node {node_id} is running. After a kill and a start, it copies the records from another replica. "
+            "Otherwise the next write there fails the log directory, and a node without another one exits."
         )
-    again = f"`{advise(layout.name, 'cluster-down')}` and then {start}"
-    return f"No node responds, though {len(running)} are running. Their logs are in {layout.directory}; {again} restart them."
+    for error in dict.fromkeys(findings.start_errors.values()):
+        yield f"warning: {error}"
+    if findings.pending_faults:
+        yield "\n".join(["warning: these injected faults have not been undone:", *(f"- {fault}" for fault in findings.pending_faults)])
+    if findings.running_faults:
+        yield "\n".join(["A running injector will undo these faults:", *(f"- {fault}" for fault in findings.running_faults)])
+    if faulted := [str(node.node_id) for node in snapshot.nodes if node.report.has_fault_file]:
+        nodes = f"{'node' if len(faulted) == 1 else 'nodes'} {','.join(faulted)}"
+        yield f"Injected network, disk or clock faults are in force on {nodes}."
+
+
+def _advice(layout: ClusterLayout, snapshot: Snapshot) -> str:
+    def commands(heading: str, steps: Sequence[Step]) -> str:
+        return "\n".join([heading, *(f"  {step.command(layout.name)}" for step in steps)])
+
+    if steps := recovery_steps(snapshot):
+        return commands("Run:", steps)
+    if steps := restart_steps(snapshot):
+        return commands("Nodes usually recover within seconds. If they do not, read their logs and restart them:", steps)
+    if snapshot.has_ongoing_faults:
+        return commands("To remove the faults, run:", [Step("heal")])
+    return ""
 
 
 @contextlib.contextmanager

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 
 from raftkafka.base.tables import table
-from raftkafka.cluster.hints import advise, counted
+from raftkafka.cluster.hints import counted
 from raftkafka.cluster.layout import ClusterLayout
 from raftkafka.cluster.snapshot import ClusterView, PartitionView
 
@@ -42,37 +42,36 @@ def partitions_report(partitions: Sequence[PartitionView], *, everything: bool =
     return "\n".join(lines)
 
 
-def waiting_report(
-    layout: ClusterLayout, partitions: Sequence[PartitionView], *, fenced: Mapping[int, bool], running: Collection[int]
-) -> str:
-    """Explains which nodes the offline partitions wait for, how to start them, and how to run an unclean election instead.
-
-    Returns an empty string if no partition is offline.
-    """
+def waiting_report(partitions: Sequence[PartitionView]) -> str:
+    """Explains which nodes the offline partitions wait for. Returns an empty string if no partition is offline."""
     waiting: dict[tuple[tuple[int, ...], bool], list[PartitionView]] = {}
     for partition in partitions:
         if partition.leader_id < 0:
             waiting.setdefault((partition.awaited, partition.awaits_log_comparison), []).append(partition)
-    if not waiting:
-        return ""
-    paragraphs = []
+    lines = []
     for (awaited, needs_all), each in sorted(waiting.items()):
         first = f"{each[0].topic}-{each[0].partition}"
         what = f"{first} has no leader and waits" if len(each) == 1 else f"{len(each)} partitions, such as {first}, have no leader and wait"
         nodes = " or ".join(f"node {node_id}" for node_id in awaited)
         why = "is the only replica known to have" if len(awaited) == 1 else "are known to have"
-        heading = f"{what} for {nodes}, which {why} all committed records:"
+        heading = f"{what} for {nodes}, which {why} all committed records."
         if needs_all:
-            heading = f"{what} for nodes {_ids(sorted(awaited))}. The last leader's log is incomplete, so all logs must be compared:"
-        ways = [_recovery_hint(layout, node_id, running, fenced=fenced) for node_id in awaited]
-        paragraphs.append("\n".join([heading, *(f"  {way}" for way in ways)]))
-    if any(fenced.get(replica) is False for each in waiting.values() for partition in each for replica in partition.replicas):
-        live = ",".join(node.address for node in layout.nodes if fenced.get(node.node_id) is False)
-        paragraphs.append(
-            "To elect an out-of-sync replica instead, which may lose records:\n"
-            f"  raftkafka leader-election --bootstrap-server {live} --election-type unclean --all-topic-partitions"
-        )
-    return "\n".join(paragraphs)
+            heading = f"{what} for nodes {_ids(sorted(awaited))}. The last leader's log is incomplete, so all logs must be compared."
+        lines.append(heading)
+    return "\n".join(lines)
+
+
+def unclean_election_report(layout: ClusterLayout, view: ClusterView) -> str:
+    """Says how to continue without the nodes that offline partitions wait for. Returns an empty string if no other replica is running."""
+    offline = [partition for partition in view.partitions if partition.leader_id < 0]
+    candidates = {node_id for partition in offline for node_id in partition.replicas if node_id not in partition.offline}
+    if not candidates.intersection(view.live):
+        return ""
+    live = ",".join(node.address for node in layout.nodes if node.node_id in view.live)
+    return (
+        "To elect an out-of-sync replica instead, which may lose records:\n"
+        f"  raftkafka leader-election --bootstrap-server {live} --election-type unclean --all-topic-partitions"
+    )
 
 
 def offline_logs_report(layout: ClusterLayout, view: ClusterView) -> str:
@@ -80,12 +79,10 @@ def offline_logs_report(layout: ClusterLayout, view: ClusterView) -> str:
     paragraphs = []
     for node in layout.nodes:
         if partitions := view.offline_logs().get(node.node_id):
-            stop, start = (advise(layout.name, target, NODE=node.node_id) for target in ("stop", "start"))
             paragraphs.append(
                 f"{describe_offline_logs(node.node_id, partitions)}. The reason is in {node.log_path}.\n"
                 "Repair the disk if it has failed, and restart the node. It copies a damaged log again from the leader. Without another\n"
-                "replica, it keeps the records that it can still read:\n"
-                f"  {stop}\n  {start}"
+                "replica, it keeps the records that it can still read."
             )
     return "\n".join(paragraphs)
 
@@ -116,17 +113,6 @@ def _short_report(topics: Mapping[str, Sequence[PartitionView]], unhealthy: Sequ
     if hidden or len(worst) > MAX_UNHEALTHY_LINES or any(each.topic in internal for each in unhealthy):
         lines.append("Add ALL=1 (make) or --all to list every partition.")
     return lines
-
-
-def _recovery_hint(layout: ClusterLayout, node_id: int, running: Collection[int], *, fenced: Mapping[int, bool]) -> str:
-    node = next((node for node in layout.nodes if node.node_id == node_id), None)
-    if node is None:
-        return f"node {node_id} is no longer part of cluster {layout.name}"
-    if node_id in running and fenced.get(node_id) is False:
-        return f"node {node_id} is running; its log is {node.log_path}"
-    if node_id in running:
-        return f"node {node_id} is running but not ready yet; its log is {node.log_path}"
-    return advise(layout.name, "start", NODE=node_id)
 
 
 def _row(partition: PartitionView) -> list[str]:

@@ -171,7 +171,7 @@ def up(
 def status(name: str, as_json: bool, watch_s: float | None, everything: bool) -> None:
     """Show the nodes, the quorum, leaders and ISRs.
 
-    The exit code is 1 if no node responds.
+    The exit code is 1 if no node reaches an active controller.
     """
     if not cluster.status(name=name, as_json=as_json, watch_s=watch_s, everything=everything):
         sys.exit(1)

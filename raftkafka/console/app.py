@@ -29,6 +29,7 @@ from raftkafka.console.routes import (
     users,
     workload,
 )
+from raftkafka.console.streams import stream_routes
 from raftkafka.trace.page import CATALOGUE_SCRIPT, viewer_file
 
 MODULES = (
@@ -60,7 +61,7 @@ def application(console: Console) -> Starlette:
     return Starlette(
         routes=[
             Route("/api/session", json_handler(console.session)),
-            Route("/api/live", console.live),
+            *stream_routes("/api/live", console.live),
             *(route for part in MODULES for route in part.routes(console)),
             Route("/{path:path}", pages.serve_file),
         ]

@@ -18,7 +18,7 @@ import trio
 from raftkafka.base.errors import ErrorCode, PeerError
 from raftkafka.client.cluster import ClusterClient, Unreachable
 from raftkafka.client.connection import BrokerConnection, RequestFailed
-from raftkafka.protocol.messages.list_groups import ListGroupsRequest
+from raftkafka.cluster.snapshot import has_session
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataResponse, MetadataResponseTopic
 
 Address = tuple[str, int]
@@ -28,8 +28,6 @@ _HEAD_START_S = 0.25
 """The next broker is probed if the previous one has not responded within this time."""
 _PATIENCE_S = 2.0
 """How long a broker without a session is passed over while the other brokers do not respond."""
-_PROBE = ListGroupsRequest(states_filter=["Dead"])
-"""A broker whose session has expired rejects this request at once. It needs no permission, and the response is empty."""
 
 
 class ConsoleClient(ClusterClient):
@@ -97,7 +95,7 @@ class ConsoleClient(ClusterClient):
         async def probe(address: Address, ended: trio.Event) -> None:
             with contextlib.suppress(RequestFailed, PeerError):
                 connection = await self._connect(address, self._request_timeout_s)
-                if (await connection.request(_PROBE)).error_code != ErrorCode.COORDINATOR_NOT_AVAILABLE:
+                if await has_session(connection):
                     with_session.append(address)
                     nursery.cancel_scope.cancel()
                     return

@@ -8,27 +8,29 @@ from __future__ import annotations
 import shlex
 import shutil
 import sys
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import Awaitable, Callable
 from importlib import metadata
 from pathlib import Path
 from typing import Any
 
 from starlette.requests import Request
-from starlette.responses import Response, StreamingResponse
 from starlette.routing import Route
 
 from raftkafka.base.program import program
+from raftkafka.cluster.state.partitions import Replication
+from raftkafka.cluster.state.snapshot import Snapshot
 from raftkafka.console.client import ConsoleClient
 from raftkafka.console.handlers import json_handler, read_json_body
 from raftkafka.console.polling.event_log import EventLog
-from raftkafka.console.polling.health import effective_min_isr, node_state, partition_state, serving_nodes
 from raftkafka.console.polling.lag import LagPoller
 from raftkafka.console.polling.latencies import LatencyPoller
 from raftkafka.console.polling.live_state import LiveState
 from raftkafka.console.polling.open_pages import OpenPages
+from raftkafka.console.polling.page_state import cluster_json, topics_json
 from raftkafka.console.polling.topic_stats import TopicStats
-from raftkafka.console.polling.watcher import Snapshot, Watcher
+from raftkafka.console.polling.watcher import Watcher
 from raftkafka.console.records.serdes import Serdes
+from raftkafka.console.streams import Emit
 from raftkafka.console.target import Target
 
 Query = Callable[[ConsoleClient, Request], Awaitable[object]]
@@ -49,8 +51,8 @@ class Console:
         self.lag = LagPoller(target, self.live_state)
         self.background_tasks: list[Callable[[], Awaitable[None]]] = [self._follow, volumes.run, latencies.run, self.lag.run]
         """The background tasks that run while a page is open. Modules add their tasks before `run` is called."""
-        self._published: tuple[object, ...] = ()
-        """The inputs from which the partition states were last computed."""
+        self._published: Replication | None = None
+        """The partition states that the pages have. Snapshots share them while nothing changes."""
         self._read_only = read_only
         self._token = token
 
@@ -60,7 +62,7 @@ class Console:
 
     async def _follow(self) -> None:
         self.event_log.reset()
-        self._published = ()
+        self._published = None
         try:
             await self.watcher.run()
         finally:
@@ -104,71 +106,24 @@ class Console:
             "version": metadata.version("raftkafka"),
             "readOnly": self._read_only,
             "token": "" if self._read_only else self._token,
+            "streamToken": self._token,
             "commandConfig": self.target.client_file(),
             "hasRegistry": self.serdes.registry is not None,
             "messageTypes": list(self.serdes.message_types),
             **command_prefixes(),
         }
 
-    async def live(self, _: Request) -> Response:
-        """Streams the live state to a page as server-sent events."""
-
-        async def events() -> AsyncIterator[str]:
-            async with self.open_pages.track():
-                async for event in self.live_state.stream():
-                    yield event
-
-        return event_stream(events())
+    async def live(self, emit: Emit) -> None:
+        """Streams the live state to a page."""
+        async with self.open_pages.track():
+            await self.live_state.stream(emit)
 
     def _on_snapshot(self, snapshot: Snapshot) -> None:
         self.event_log.observe(snapshot)
-        quorum = snapshot.quorum
-        has_quorum = quorum.leader_id >= 0
-        self.live_state.put(
-            "nodes",
-            {
-                "hasMetadata": snapshot.has_metadata,
-                "quorum": {
-                    "leader": quorum.leader_id,
-                    "epoch": quorum.leader_epoch,
-                    "highWatermark": quorum.high_watermark,
-                    "ends": quorum.end_offsets,
-                },
-                "nodes": [
-                    {
-                        "id": node.node_id,
-                        "address": node.address,
-                        "roles": node.roles,
-                        "process": node.process.value if node.process is not None else None,
-                        "state": node_state(node, has_quorum=has_quorum),
-                        "answers": node.is_responsive,
-                        "fenced": node.fenced,
-                        "cut": node.cut,
-                        "late": node.late,
-                    }
-                    for node in snapshot.nodes
-                ],
-            },
-        )
-        serving = serving_nodes(snapshot)
-        inputs = (snapshot.partitions, snapshot.min_isr, serving, has_quorum)
-        if inputs == self._published:
-            return
-        self._published = inputs
-        by_topic: dict[str, list[list[object]]] = {}
-        for each in snapshot.partitions:
-            min_isr = effective_min_isr(snapshot, each)
-            state = partition_state(each, min_isr=min_isr, serving=serving, has_quorum=has_quorum)
-            awaited = each.awaited if each.leader_id < 0 else ()
-            by_topic.setdefault(each.topic, []).append(
-                [each.leader_id, each.leader_epoch, each.replicas, each.isr, awaited, min_isr, state]
-            )
-        self.live_state.put("topics", by_topic)
-
-
-def event_stream(events: AsyncIterator[str]) -> Response:
-    """Returns a response that streams server-sent events until the page closes the connection."""
-    return StreamingResponse(events, 200, {"cache-control": "no-store"}, "text/event-stream")
+        self.live_state.put("nodes", cluster_json(snapshot))
+        if snapshot.replication is not self._published:
+            self._published = snapshot.replication
+            self.live_state.put("topics", topics_json(snapshot.replication))
 
 
 def command_prefixes() -> dict[str, str]:

@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
 
 import attrs
+import trio
 
 from raftkafka.client.bootstrap import parse_bootstrap
 from raftkafka.client.security import PLAINTEXT_SECURITY, ClientSecurity
@@ -14,6 +15,8 @@ from raftkafka.cluster.layout import ClusterError, ClusterLayout, load_layout
 from raftkafka.cluster.node_files import http_address
 from raftkafka.cluster.processes import ProcessState, pid_of, process_state
 from raftkafka.cluster.securing import admin_properties_file, http_password, security_of
+from raftkafka.cluster.state.reports import FolderFindings
+from raftkafka.cluster.state.survey import folder_findings
 from raftkafka.console.client import ConsoleClient
 
 CLIENT_ID = "raftkafka-console"
@@ -46,6 +49,11 @@ class Target:
             return load_layout(self.name)
         except ClusterError:
             return None
+
+    async def folder_findings(self) -> FolderFindings:
+        """Inspects the folder of a local cluster. That runs in a thread, because it reads a directory for each replica."""
+        layout = self.layout()
+        return FolderFindings() if layout is None else await trio.to_thread.run_sync(folder_findings, layout)
 
     def addresses(self, *, preferred: Iterable[str] = ()) -> str:
         """Returns a value for `bootstrap.servers`. The preferred addresses come first. A local cluster lists only its running nodes."""

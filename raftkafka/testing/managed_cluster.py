@@ -124,16 +124,13 @@ class ManagedCluster:
         )
 
     def wait_until_healthy(self, *, timeout_s: float) -> None:
-        from raftkafka.cluster.topics_screen import describe_offline_logs
+        from raftkafka.cluster.status import short_diagnosis
 
         nodes = self._open_nodes
         try:
             wait_until(lambda: nodes.is_healthy(except_for=self._silent), what="every replica to be in sync", timeout_s=timeout_s)
         except ClusterError as error:
-            view = nodes.view(except_for=self._silent)
-            offline = {} if view is None else view.offline_logs()
-            remedies = [f"Restart node {node_id}, because {describe_offline_logs(node_id, logs)}." for node_id, logs in offline.items()]
-            raise ClusterError(" ".join([str(error), *remedies])) from None
+            raise ClusterError(f"{error} {short_diagnosis(nodes.snapshot(except_for=self._silent))}".rstrip()) from None
 
     # --- records
 

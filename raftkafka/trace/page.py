@@ -41,7 +41,7 @@ def empty_page(title: str) -> str:
 
 def live_page(title: str) -> str:
     """Returns the page for a live trace (`live.js`). It loads its scripts and style sheet as separate files."""
-    return hosted_page(title, scripts=("live.js",))
+    return hosted_page(title, scripts=("stream.js", "live.js"))
 
 
 def hosted_page(title: str, *, scripts: Sequence[str], styles: Sequence[str] = (), first: Sequence[str] = ()) -> str:

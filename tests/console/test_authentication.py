@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ssl
-from collections.abc import AsyncIterator
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -14,13 +13,13 @@ import trio.testing
 from starlette.applications import Starlette
 from starlette.requests import Request
 from starlette.responses import Response
-from starlette.routing import Route
+from starlette.routing import BaseRoute, Route
 from starlette.types import Message
 
 from raftkafka.client.security import ClientSecurity
 from raftkafka.cluster.securing import ADMIN, FOLDER
-from raftkafka.console.console import event_stream
 from raftkafka.console.guard import AccessPolicy, Guard
+from raftkafka.console.streams import Emit, stream_routes
 from raftkafka.console.target import Target
 
 
@@ -57,11 +56,13 @@ class Visit:
     password: str | None = None
     sent: list[Message] = attrs.field(factory=list)
 
-    async def run(self, route: Route, method: str, incoming: trio.MemoryReceiveChannel[Message]) -> None:
+    async def run(self, route: BaseRoute, method: str, incoming: trio.MemoryReceiveChannel[Message]) -> None:
         async def send(message: Message) -> None:
             self.sent.append(message)
 
         scope = {"type": "http", "method": method, "path": "/", "headers": [(b"host", b"localhost"), (b"x-console-token", b"t")]}
+        if method == "WEBSOCKET":
+            scope |= {"type": "websocket", "subprotocols": ["t"], "headers": [(b"host", b"localhost"), (b"sec-websocket-protocol", b"t")]}
         await Guard(Starlette(routes=[route]), AccessPolicy(token="t", password=lambda: self.password))(scope, incoming.receive, send)
 
 
@@ -69,19 +70,36 @@ async def test_an_open_stream_ends_when_a_password_becomes_required() -> None:
     visit = Visit()
     client, incoming = trio.open_memory_channel[Message](1)
 
-    async def events() -> AsyncIterator[str]:
-        yield "public"
+    async def events(emit: Emit) -> None:
+        await emit("public")
         visit.password = "secret"
-        yield "confidential"
+        await emit("confidential")
         await trio.sleep_forever()
 
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(visit.run, Route("/", lambda _: event_stream(events())), "GET", incoming)
+        nursery.start_soon(visit.run, stream_routes("/", events)[0], "GET", incoming)
         while not visit.sent or visit.sent[-1].get("more_body", "status" in visit.sent[-1]):
             await trio.testing.wait_all_tasks_blocked()
-            assert b"confidential" not in [each.get("body") for each in visit.sent]
+            assert b"data: confidential\n\n" not in [each.get("body") for each in visit.sent]
         await client.send({"type": "http.disconnect"})
-    assert [each.get("body") for each in visit.sent[1:]] == [b"public", None]
+    assert [each.get("body") for each in visit.sent[1:]] == [b"data: public\n\n", None]
+
+
+async def test_an_open_websocket_is_closed_when_a_password_becomes_required() -> None:
+    visit = Visit()
+    client, incoming = trio.open_memory_channel[Message](1)
+
+    async def events(emit: Emit) -> None:
+        await emit("public")
+        visit.password = "secret"
+        await emit("confidential")
+
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(visit.run, stream_routes("/", events)[1], "WEBSOCKET", incoming)
+        await client.send({"type": "websocket.connect"})
+        await trio.testing.wait_all_tasks_blocked()
+        await client.send({"type": "websocket.disconnect", "code": 1008})
+    assert [each.get("text", each["type"]) for each in visit.sent] == ["websocket.accept", "public", "websocket.close"]
 
 
 async def test_post_is_rejected_if_password_becomes_required_before_its_body_arrives() -> None:

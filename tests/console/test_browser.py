@@ -184,7 +184,7 @@ def test_topics_and_groups_are_sorted_by_lag(page: playwright.Page, cluster: Run
 
 
 def test_page_shows_a_loading_state_and_remembers_the_language(page: playwright.Page) -> None:
-    page.route("**/api/live", lambda route: None)  # the request stays unanswered
+    page.route_web_socket("**/api/live", lambda route: None)  # the stream stays empty
     page.goto("/?lang=en#/topics")
     expect(page.locator("#view .loading")).to_be_visible()
     expect(page.locator("#view")).not_to_contain_text("no topics")

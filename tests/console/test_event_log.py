@@ -8,44 +8,21 @@ from typing import Any
 import attrs
 import pytest
 
-from raftkafka.cluster.processes import ProcessState
-from raftkafka.cluster.snapshot import PartitionView, QuorumView
 from raftkafka.console.handlers import BadRequest
 from raftkafka.console.polling.event_log import MERGE_WINDOW_MS, EventLog
-from raftkafka.console.polling.watcher import NodeSnapshot, Snapshot
-
-NODES = tuple(
-    NodeSnapshot(node_id=node_id, host="127.0.0.1", port=9091 + node_id, process=ProcessState.RUNNING, is_responsive=True, fenced=False)
-    for node_id in (1, 2, 3)
-)
+from tests.project.scenes import HEALTHY, Scene, partition
 
 
-def partition(number: int, leader_id: int, isr: Sequence[int] = (1, 2, 3)) -> PartitionView:
-    return PartitionView(topic="orders", partition=number, leader_id=leader_id, replicas=(1, 2, 3), isr=tuple(isr))
-
-
-HEALTHY = Snapshot(
-    at_ms=1_000,
-    nodes=NODES,
-    quorum=QuorumView(leader_id=1, leader_epoch=1, high_watermark=10, end_offsets={}),
-    partitions=(partition(0, 2), partition(1, 2), partition(2, 3)),
-)
-
-
-def node(snapshot: Snapshot, node_id: int, **changes: Any) -> Snapshot:
-    return attrs.evolve(
-        snapshot, nodes=tuple(attrs.evolve(each, **changes) if each.node_id == node_id else each for each in snapshot.nodes)
-    )
-
-
-def logged(*snapshots: Snapshot) -> list[dict[str, Any]]:
+def logged(*scenes: Scene) -> list[dict[str, Any]]:
     entries: list[dict[str, Any]] = []
 
     def on_change(event_log: Sequence[Any]) -> None:
         entries[:] = event_log
 
     event_log = EventLog(on_change)
-    for snapshot in snapshots:
+    snapshot = None
+    for scene in scenes:
+        snapshot = scene.snapshot(previous=snapshot)
         event_log.observe(snapshot)
     return [{key: value for key, value in entry.items() if key not in ("id", "since")} for entry in entries]
 
@@ -55,7 +32,7 @@ def test_unchanged_cluster_logs_nothing() -> None:
 
 
 def test_leader_failure_and_recovery_are_logged() -> None:
-    gone = attrs.evolve(node(HEALTHY, 2, process=ProcessState.STOPPED, is_responsive=False), at_ms=2_000)
+    gone = attrs.evolve(HEALTHY.kill(2), at_ms=2_000)
     moved = attrs.evolve(gone, at_ms=2_100, partitions=(partition(0, 3, [1, 3]), partition(1, 2), partition(2, 3, [1, 3])))
     moved_too = attrs.evolve(moved, at_ms=2_200, partitions=(partition(0, 3, [1, 3]), partition(1, 1, [1, 3]), partition(2, 3, [1, 3])))
     back = attrs.evolve(HEALTHY, at_ms=9_000, partitions=moved_too.partitions)
@@ -68,7 +45,7 @@ def test_leader_failure_and_recovery_are_logged() -> None:
         {"at": 9_000, "key": "node.up", "node": 2},
         {"at": 9_500, "key": "leaders.moved", "count": 2, "seconds": 0.5},
         {"at": 9_500, "key": "isr.joined", "nodes": [2]},
-        {"at": 9_500, "key": "whole", "seconds": 7.4},
+        {"at": 9_500, "key": "whole", "seconds": 7.5},
     ]
 
 
@@ -79,20 +56,20 @@ def test_change_after_the_merge_window_gets_a_new_entry() -> None:
 
 
 def test_leader_move_time_is_measured_from_the_previous_snapshot() -> None:
-    gone = node(HEALTHY, 2, process=ProcessState.STOPPED, is_responsive=False)
+    gone = HEALTHY.kill(2)
     both = attrs.evolve(gone, at_ms=1_200, partitions=(partition(0, 3, [1, 3]), partition(1, 1, [1, 3]), partition(2, 3, [1, 3])))
     assert logged(HEALTHY, both)[1] == {"at": 1_200, "key": "leaders.moved", "count": 2, "seconds": 0.2}
 
 
 def test_leader_move_is_not_timed_from_a_fault_of_another_node() -> None:
-    fault = attrs.evolve(node(HEALTHY, 1, process=ProcessState.STOPPED, is_responsive=False), at_ms=1_100)
+    fault = attrs.evolve(HEALTHY.kill(1), at_ms=1_100, controller=2, epoch=2)
     quiet = attrs.evolve(fault, at_ms=6_000)
     balanced = attrs.evolve(fault, at_ms=6_100, partitions=(partition(0, 3), *HEALTHY.partitions[1:]))
     assert logged(HEALTHY, fault, quiet, balanced)[-1] == {"at": 6_100, "key": "leaders.moved", "count": 1, "seconds": 0.1}
 
 
 def test_failover_is_timed_from_its_fault_and_not_merged_with_other_moves() -> None:
-    paused = attrs.evolve(node(HEALTHY, 3, process=ProcessState.PAUSED), at_ms=1_100)
+    paused = attrs.evolve(HEALTHY.pause(3), at_ms=1_100)
     quiet = attrs.evolve(paused, at_ms=3_900)
     failover = attrs.evolve(paused, at_ms=4_000, partitions=(*HEALTHY.partitions[:2], partition(2, 1, [1, 2])))
     balanced = attrs.evolve(paused, at_ms=4_200, partitions=(partition(0, 1), *failover.partitions[1:]))
@@ -121,8 +98,8 @@ def test_short_acknowledgement_gap_is_logged_only_after_a_fault() -> None:
 
 
 def test_loss_and_election_of_the_controller_are_logged() -> None:
-    nobody = attrs.evolve(HEALTHY, at_ms=2_000, quorum=attrs.evolve(HEALTHY.quorum, leader_id=-1))
-    elected = attrs.evolve(HEALTHY, at_ms=3_000, quorum=attrs.evolve(HEALTHY.quorum, leader_id=3, leader_epoch=2))
+    nobody = attrs.evolve(HEALTHY, at_ms=2_000, controller=-1)
+    elected = attrs.evolve(HEALTHY, at_ms=3_000, controller=3, epoch=2)
     assert logged(HEALTHY, nobody, elected) == [
         {"at": 2_000, "key": "quorum.none"},
         {"at": 3_000, "key": "quorum.leader", "node": 3, "epoch": 2},
@@ -130,7 +107,7 @@ def test_loss_and_election_of_the_controller_are_logged() -> None:
 
 
 def test_log_does_not_start_before_a_quorum_leader_is_known() -> None:
-    silent = attrs.evolve(HEALTHY, quorum=attrs.evolve(HEALTHY.quorum, leader_id=-1), partitions=())
+    silent = attrs.evolve(HEALTHY, controller=-1, partitions=())
     assert logged(silent, HEALTHY) == []
 
 
@@ -141,10 +118,10 @@ def test_user_action_is_logged_on_completion_with_its_start_time() -> None:
         entries[:] = event_log
 
     event_log = EventLog(on_change)
-    event_log.observe(HEALTHY)
+    event_log.observe(HEALTHY.snapshot())
     with event_log.user_action("kill", node=2, delay=None):
         assert entries == []
-        event_log.observe(attrs.evolve(node(HEALTHY, 2, process=ProcessState.STOPPED, is_responsive=False), at_ms=2**62))
+        event_log.observe(attrs.evolve(HEALTHY.kill(2), at_ms=2**62).snapshot())
     assert [(each["key"], each["node"]) for each in entries] == [("did.kill", 2), ("node.down", 2)]
     assert "delay" not in entries[0]
 
@@ -156,10 +133,26 @@ def test_failed_action_is_neither_logged_nor_treated_as_a_cause() -> None:
         entries[:] = event_log
 
     event_log = EventLog(on_change)
-    event_log.observe(HEALTHY)
+    event_log.observe(HEALTHY.snapshot())
     with pytest.raises(BadRequest), event_log.user_action("kill", node=2):
         raise BadRequest("Node 2 is not running.")
     assert entries == []
-    event_log.observe(attrs.evolve(HEALTHY, at_ms=100_000))
-    event_log.observe(attrs.evolve(HEALTHY, at_ms=100_100, partitions=(partition(0, 1), *HEALTHY.partitions[1:])))
+    event_log.observe(attrs.evolve(HEALTHY, at_ms=100_000).snapshot())
+    event_log.observe(attrs.evolve(HEALTHY, at_ms=100_100, partitions=(partition(0, 1), *HEALTHY.partitions[1:])).snapshot())
     assert entries[0]["seconds"] == 0.1, "measured from the previous snapshot, not from the failed action"
+
+
+def test_loss_of_the_quorum_announces_no_recovery_and_fences_no_node() -> None:
+    isolated = attrs.evolve(HEALTHY.isolate(3).settled(), at_ms=2_000)
+    lost = attrs.evolve(isolated.kill(2), at_ms=5_000, controller=-1)
+    only_the_stale_node = attrs.evolve(lost.kill(1), at_ms=6_000, cuts=frozenset())
+    later = [(entry["key"], entry.get("node")) for entry in logged(HEALTHY, isolated, lost, only_the_stale_node) if entry["at"] > 2_000]
+    assert later == [("node.down", 2), ("quorum.none", None), ("node.down", 1)]
+
+
+def test_isolated_node_is_logged_once_and_is_up_only_with_a_controller() -> None:
+    isolated = attrs.evolve(HEALTHY.isolate(3), at_ms=2_000)
+    healed = attrs.evolve(HEALTHY, at_ms=4_000, controller=-1)
+    scenes = (HEALTHY, isolated, attrs.evolve(isolated.settled(), at_ms=3_000), healed, attrs.evolve(HEALTHY, at_ms=5_000))
+    entries = [(entry["at"], entry["key"]) for entry in logged(*scenes) if entry["key"].startswith(("node.", "whole"))]
+    assert entries == [(2_000, "node.isolated"), (5_000, "node.up"), (5_000, "whole")]

@@ -15,10 +15,11 @@ import trio
 from starlette.applications import Starlette
 
 from raftkafka.base.program import program
+from raftkafka.cluster.state.snapshot import Snapshot
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.console.app import application
 from raftkafka.console.console import Console
-from raftkafka.console.polling.watcher import Snapshot, Watcher
+from raftkafka.console.polling.watcher import Watcher
 from raftkafka.console.target import Target
 from tests.console.browser import NAME, NEEDS_BROWSER, Running, expect, row_of, running_cluster
 
@@ -209,7 +210,7 @@ def test_isolated_node_does_not_seem_to_rejoin_the_isr_when_the_quorum_is_lost(c
     snapshots: list[Snapshot] = []
 
     def is_in_sync(snapshot: Snapshot) -> bool:
-        return any(1 in each.isr for each in snapshot.partitions)
+        return any(1 in each.metadata.isr for each in snapshot.partitions)
 
     def lose_the_quorum() -> None:
         wait_until(lambda: snapshots and snapshots[-1].has_metadata and not is_in_sync(snapshots[-1]), what="ISRs without node 1")
@@ -265,7 +266,8 @@ def test_pages_say_what_is_unknown_when_two_nodes_and_then_all_are_down(cluster:
         expect(page.locator('td[data-label="Leaders"]')).to_have_text(["0", "0", "0"])
         page.goto("/#/overview")
         expect(page.locator(".counts .offline")).to_have_text("4")
-        expect(page.locator(".map .chip.lead")).to_have_count(0)
+        expect(page.locator(".map .chip.lead, .map .chip.insync")).to_have_count(0)
+        expect(page.locator(".map .chip.unknown").first).to_have_text("3")
         metrics = cold("/metrics")
         under_replicated = re.findall(r'under_replicated_partition{topic="[^_].* 1\n', metrics)
         expect(page.locator(".counts .short")).to_have_text(str(len(under_replicated)))

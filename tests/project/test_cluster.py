@@ -54,6 +54,7 @@ from raftkafka.raft.store import RaftStore
 from raftkafka.raft.voters import VoterSet
 from raftkafka.server.disk import PosixDisk
 from raftkafka.storage.directories.meta_properties import METADATA_DIRECTORY
+from tests.project.scenes import HEALTHY, Scene
 
 
 @pytest.fixture
@@ -702,10 +703,11 @@ def test_columns_are_aligned() -> None:
 
 
 def test_nodes_table_shows_state_and_role(layout: ClusterLayout) -> None:
-    states = {1: ProcessState.RUNNING, 2: ProcessState.PAUSED, 3: ProcessState.STOPPED}
-    seen = view(epoch=1, leader=1, fenced={1: False, 2: True, 3: True})
-    lines = nodes_table(layout, states=states, pids={1: 11, 2: 12, 3: None}, views={1: seen}).splitlines()
-    assert [line.split()[2:4] for line in lines[1:]] == [["up", "leader"], ["paused", "follower"], ["down", "-"]]
+    def columns(scene: Scene) -> list[list[str]]:
+        return [line.split()[2:4] for line in nodes_table(layout, scene.snapshot()).splitlines()[1:]]
+
+    assert columns(HEALTHY.pause(2)) == [["up", "leader"], ["paused", "follower"], ["up", "follower"]]
+    assert columns(HEALTHY.kill(3))[2] == ["down", "-"]
 
 
 def test_every_cluster_of_a_user_is_listed(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import pty
 import signal
@@ -17,11 +18,13 @@ from raftkafka.base.program import program
 from raftkafka.base.texts import phrase
 from raftkafka.cluster import log_causes
 from raftkafka.cluster.layout import ClusterLayout, new_layout, save_layout
-from raftkafka.cluster.node_health import NodeHealth
 from raftkafka.cluster.snapshot import PartitionView
-from raftkafka.cluster.status import status_of
+from raftkafka.cluster.state.nodes import NodeHealth
+from raftkafka.cluster.state.reports import FolderFindings
+from raftkafka.cluster.status import describe, status_of
 from raftkafka.cluster.topics_screen import MAX_LINES, partitions_report, waiting_report
 from raftkafka.cluster.waiting import TIMEOUT_S
+from tests.project.scenes import HEALTHY
 
 
 def partition(topic: str, number: int, isr: tuple[int, ...]) -> PartitionView:
@@ -92,24 +95,41 @@ def test_every_node_state_has_the_word_of_the_console() -> None:
 
 def test_offline_partition_report_names_the_eligible_node_and_unclean_election(layout: ClusterLayout) -> None:
     eligible = attrs.evolve(partition("orders", 0, ()), elr=(3,))
-    fenced = {1: False, 2: False, 3: True}
-    output = waiting_report(layout, [eligible, partition("orders", 1, (1, 2))], fenced=fenced, running=[1, 2])
+    scene = attrs.evolve(HEALTHY.kill(3).settled(), partitions=(eligible, partition("orders", 1, (1, 2))))
+    output = describe(layout, scene.snapshot()).text
     assert "orders-0 has no leader and waits for node 3" in output
-    assert "make start NODE=3 NAME=other" in output
+    assert "Run:\n  make start NODE=3 NAME=other\n" in output
     assert "--bootstrap-server 127.0.0.1:20092,127.0.0.1:20093 --election-type unclean" in output
     assert "may lose records" in output
 
 
 def test_report_does_not_suggest_starting_a_running_node(layout: ClusterLayout) -> None:
-    eligible = attrs.evolve(partition("orders", 0, ()), elr=(1, 3))
-    output = waiting_report(layout, [eligible], fenced={1: True, 3: True}, running=[3])
-    assert "node 1 or node 3" in output
-    assert "node 3 is running but not ready yet" in output
-    assert "unclean" not in output, "no other replica is running"
+    eligible = attrs.evolve(partition("orders", 0, ()), replicas=(2, 3), elr=(2, 3))
+    scene = attrs.evolve(HEALTHY.kill(2), fenced=frozenset({2, 3}), partitions=(eligible,))
+    output = describe(layout, scene.snapshot()).text
+    assert "node 2 or node 3" in output
+    assert output.endswith("Run:\n  make start NODE=2 NAME=other"), "no other replica is running, so an unclean election cannot help"
 
 
-def test_waiting_report_is_empty_when_all_partitions_have_leaders(layout: ClusterLayout) -> None:
-    assert waiting_report(layout, OFFSETS, fenced={}, running=[]) == ""
+def test_status_without_a_quorum_says_what_is_unknown(layout: ClusterLayout) -> None:
+    status = describe(layout, HEALTHY.isolate(1).kill(2).snapshot())
+    assert "The leaders and ISRs of 3 partitions are unknown." in status.text
+    assert status.text.endswith("Run:\n  make heal NAME=other\n  make start NODE=2 NAME=other")
+    assert (status.answered, json.loads(status.line)) == (False, {"cluster": "other", "well": False, "view": None})
+
+
+def test_status_does_not_list_a_killed_node_as_in_sync_before_the_controller_has_noticed(layout: ClusterLayout) -> None:
+    assert describe(layout, HEALTHY.kill(3).snapshot()).text.count("(broker 3 out of sync)") == 2
+
+
+def test_status_names_a_fault_that_has_not_been_undone(layout: ClusterLayout) -> None:
+    status = describe(layout, attrs.evolve(HEALTHY, findings=FolderFindings(pending_faults=("elect an out-of-sync replica",))).snapshot())
+    assert status.text.endswith("have not been undone:\n- elect an out-of-sync replica\n\nRun:\n  make heal NAME=other")
+    assert not json.loads(status.line)["well"]
+
+
+def test_waiting_report_is_empty_when_all_partitions_have_leaders() -> None:
+    assert waiting_report(OFFSETS) == ""
 
 
 def watched(*options: str, until: str, times: int) -> tuple[str, int]:
@@ -136,7 +156,7 @@ def watched(*options: str, until: str, times: int) -> tuple[str, int]:
 @pytest.mark.slow
 def test_watch_redraws_in_place_until_control_c(layout: ClusterLayout) -> None:
     save_layout(layout)
-    text, code = watched(until="No node responds. Start the cluster with", times=3)
+    text, code = watched(until="No node responds, because all nodes are down", times=3)
     assert code == 0
     assert text.count("\x1b[?1049h") == text.count("\x1b[?1049l") == 1, "the terminal must be restored"
     assert "Traceback" not in text

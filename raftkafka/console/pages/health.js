@@ -1,4 +1,4 @@
-// Derives the cluster's health statement from the node and partition states that the console publishes (see health.py).
+// Puts the cluster's snapshot into words. The console derives every state and count, and publishes them (see page_state.py).
 
 import { live } from "./server.js";
 import { listed, t } from "./texts.js";
@@ -6,7 +6,7 @@ import { listed, t } from "./texts.js";
 const NODE_COLOURS = ["#2f6fdb", "#e07a1f", "#2a9d5b", "#8e5bd0", "#c2408f", "#0f9aa8", "#9a8b2c", "#6b7280", "#b4532a"];
 
 /** The states of an unhealthy partition from the worst to the best, with the level at which each is shown. */
-export const PARTITION_LEVELS = { offline: "bad", underMin: "bad", atMin: "warn", short: "warn" };
+export const PARTITION_LEVELS = { offline: "bad", unknown: "unknown", underMin: "bad", atMin: "warn", short: "warn" };
 
 /** Returns the colour of a node. It is the same in every view and in the trace viewer. */
 export function nodeColour(id) {
@@ -33,9 +33,10 @@ export function partitions() {
   return lists().visible;
 }
 
-/** Returns the number of partitions that a node leads and serves, or null if no node has listed the partitions. */
+/** Returns the number of partitions that a node leads and serves, or null if that is unknown. */
 export function ledBy(id) {
-  return hasMetadata() ? partitions().filter((each) => each.leader === id && each.state !== "offline").length : null;
+  const named = partitions().filter((each) => each.leader === id && each.state !== "offline");
+  return hasMetadata() && named.every((each) => each.state !== "unknown") ? named.length : null;
 }
 
 /** Returns whether the list of topics is known. If not, it is empty although the cluster may have topics. */
@@ -48,41 +49,41 @@ export function topicExists(topic) {
 }
 
 export function partitionsOf(topic) {
-  return topicExists(topic) ? live.topics[topic].map(([leader, epoch, replicas, isr, awaited, minIsr, state], index) => ({ topic, index, leader, epoch, replicas, isr, awaited, minIsr, state })) : [];
-}
-
-/** Counts partitions by state. As in kafka-topics and /metrics, `short` (under-replicated) includes those in a worse state. */
-export function countStates(all) {
-  const count = (state) => all.filter((each) => each.state === state).length;
-  return { offline: count("offline"), underMin: count("underMin"), atMin: count("atMin"), short: all.filter((each) => each.isr.length < each.replicas.length).length };
+  return topicExists(topic) ? live.topics[topic].map(([leader, epoch, replicas, isr, awaited, minIsr, state, replicaStates], index) => ({ topic, index, leader, epoch, replicas, isr, awaited, minIsr, state, replicaStates })) : [];
 }
 
 /** Returns the cluster's health as {level: good|warn|bad|unknown, word, sentence, details}. */
 export function health() {
   if (!live.nodes || !live.topics) return { level: "unknown", word: t("health.asking"), sentence: t("health.asking"), details: [] };
-  const { nodes, quorum } = live.nodes;
-  const say = (level, [sentence, ...details]) => ({ level, word: t(`health.${level}`), sentence, details });
-  const away = nodeSentences(nodes);
-  if (nodes.every((node) => ["down", "paused", "silent", "starting"].includes(node.state))) return say("bad", [t("health.nobody"), ...away]);
-  if (!hasMetadata()) return say("bad", [t("health.noMetadata"), ...away]);
-  const counts = countStates(partitions());
-  const internal = countStates(lists().all.filter((each) => isInternal(each.topic)));
-  const failures = [
+  const level = live.nodes.health;
+  const [sentence, ...details] = level === "good" ? [t("health.well", { count: live.nodes.nodes.length })] : problemSentences(live.nodes).filter(Boolean);
+  return { level, word: t(`health.${level}`), sentence, details };
+}
+
+/** Returns a sentence for each problem, the worst one first. A problem that does not apply gives a false value. */
+function problemSentences({ health: level, nodes, counts, internalCounts, hasController, isCurrent, pendingFaults, damagedNodes }) {
+  const causes = [
+    ...nodeSentences(nodes),
+    damagedNodes.length > 0 && t("health.damaged", { nodes: listed(damagedNodes), count: damagedNodes.length }),
+    ...pendingFaults.map((fault) => t("health.pendingFault", { fault })),
+  ];
+  if (nodes.every((node) => ["down", "paused", "silent", "starting"].includes(node.state))) return [t("health.nobody"), ...causes];
+  if (!hasMetadata()) return [!hasController && t("health.noQuorum"), t("health.noMetadata"), ...causes];
+  const isMinimumKnown = partitions().every((each) => each.state !== "short" || each.minIsr !== null);
+  const isDegraded = level === "warn";
+  return [
     counts.offline > 0 && t("health.offline", { count: counts.offline }),
     counts.underMin > 0 && t("health.underMin", { count: counts.underMin }),
-    quorum.leader < 0 && t("health.noQuorum"),
-    internal.offline + internal.underMin > 0 && t("health.internalDown"),
-  ].filter(Boolean);
-  const atMinimum = counts.atMin > 0 ? [t("health.atMin", { count: counts.atMin })] : [];
-  if (failures.length) return say("bad", [...failures, ...atMinimum, ...away, ...(hasIsolatedLastReplica(nodes) ? [t("health.lastReplica")] : [])]);
-  if (counts.short) {
-    const isKnown = partitions().every((each) => each.state !== "short" || each.minIsr !== null);
-    const sentence = `${t("health.short", { count: counts.short })} ${t(isKnown ? "health.writable" : "health.minUnknown")}`;
-    return say("warn", [sentence, ...atMinimum, ...away]);
-  }
-  if (internal.short) return say("warn", [t("health.internalShort"), ...away]);
-  if (away.length) return say("warn", [...away, t("health.allLed")]);
-  return say("good", [t("health.well", { count: nodes.length })]);
+    !hasController && t("health.noQuorum"),
+    !isCurrent && t("health.stale"),
+    internalCounts.offline + internalCounts.underMin > 0 && t("health.internalDown"),
+    isDegraded && counts.short > 0 && `${t("health.short", { count: counts.short })} ${t(isMinimumKnown ? "health.writable" : "health.minUnknown")}`,
+    isDegraded && !counts.short && internalCounts.short > 0 && t("health.internalShort"),
+    counts.atMin > 0 && t("health.atMin", { count: counts.atMin }),
+    ...causes,
+    level === "bad" && hasIsolatedLastReplica(nodes) && t("health.lastReplica"),
+    isDegraded && !counts.short && !internalCounts.short && !damagedNodes.length && t("health.allLed"),
+  ];
 }
 
 /** Returns one sentence for each state that a node other than a healthy one is in. */

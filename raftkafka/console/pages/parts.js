@@ -86,14 +86,17 @@ export function partitionLink(topic, index) {
   return h("a", { class: "place", href: `#/topics/${encodeURIComponent(topic)}`, title: `${topic}-${index}` }, h("span", null, topic), h("span", null, `-${index}`));
 }
 
-/** Shows a node's id in its colour. `how` is lead, insync or out. */
+/** Shows a node's id in its colour. `how` is lead, insync, out or unknown. */
 export function chip(id, how = "lead", title = "") {
   return h("span", { class: `chip ${how}`, style: { "--node": nodeColour(id) }, title: title || t("node.title", { id }) }, id);
 }
 
 /** Shows the replicas of a partition as chips. The metadata of an offline partition may still name a leader that is down. */
-export function replicaChips({ leader, replicas, isr, state }) {
-  const how = (id) => (id === leader && state !== "offline" ? "lead" : isr.includes(id) ? "insync" : "out");
+export function replicaChips({ leader, replicas, replicaStates, state }) {
+  const how = (id) => {
+    const replicaState = replicaStates[replicas.indexOf(id)];
+    return id === leader && replicaState === "insync" && state !== "offline" ? "lead" : replicaState;
+  };
   return h("span", { class: "chips" }, replicas.map((id) => chip(id, how(id), t(`legend.${how(id)}`))));
 }
 

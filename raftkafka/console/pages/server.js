@@ -69,16 +69,14 @@ function notifyListeners() {
   for (const listener of called) listener();
 }
 
-/** Opens the event stream. `onState` is called with true when it connects and with false when it disconnects. */
+/** Opens the event stream with the viewer's stream.js. `onState` is called with true when it connects and with false when it disconnects. */
 export function listen(onState) {
-  const source = new EventSource("api/live");
-  source.onopen = () => onState(true);
-  source.onerror = () => onState(false);
-  source.onmessage = (event) => {
-    for (const [subject, state] of Object.entries(JSON.parse(event.data))) {
+  const onEvent = (event) => {
+    for (const [subject, state] of Object.entries(event)) {
       live[subject] = state;
       if (!changed.size) requestAnimationFrame(notifyListeners);
       changed.add(subject);
     }
   };
+  openStream("./", "api/live", onEvent, onState);
 }

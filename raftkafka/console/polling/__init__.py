@@ -1,4 +1,5 @@
 """The live state of the cluster. Start with `watcher`, which polls the nodes while a page is open (`open_pages`).
 
-`health`, `event_log`, `topic_stats` and `latencies` derive more data, and `live_state` pushes all of it to the pages.
+`page_state` and `event_log` present its snapshots. `topic_stats`, `lag` and `latencies` measure more, and `live_state` pushes all of it to
+the pages.
 """

@@ -2,6 +2,7 @@
 
 Invariants
 - An entry is a key and its values. The page turns it into a sentence in the user's language.
+- An unknown state is no event. In particular, a recovery is logged only if current metadata confirms it.
 - Related changes are merged into one entry. For example, leaders that move in quick succession are counted, not listed.
 - A leader move is timed from a fault only if that fault hit the former leader and removed it from the ISR.
 - Counts leave out internal topics, which the page hides.
@@ -18,9 +19,9 @@ from typing import Any
 
 import attrs
 
-from raftkafka.cluster.processes import ProcessState
-from raftkafka.console.polling.topic_stats import is_internal
-from raftkafka.console.polling.watcher import NodeSnapshot, Snapshot
+from raftkafka.cluster.state.nodes import NodeHealth, NodeSnapshot
+from raftkafka.cluster.state.partitions import is_internal
+from raftkafka.cluster.state.snapshot import Snapshot
 
 KEPT = 300
 MERGE_WINDOW_MS = 1_500
@@ -55,6 +56,8 @@ class EventLog:
         self._latest: dict[str, Entry] = {}
         self._count = 0
         self._before: Snapshot | None = None
+        self._conditions: dict[int, str | None] = {}
+        """The last known condition of each node, or None if there is none yet."""
         self._cause_ms = 0
         self._failed_ms: dict[int, int] = {}
         """The time at which a fault last hit each node."""
@@ -84,13 +87,15 @@ class EventLog:
     def reset(self) -> None:
         """Forgets the last snapshot. Call this after polling was paused, so that the changes during the pause are not logged as new."""
         self._before = None
+        self._unhealthy_since_ms = None
 
     def observe(self, snapshot: Snapshot) -> None:
-        """Logs the changes since the previous snapshot. The log starts with the first snapshot that has a quorum leader."""
-        if self._before is None and snapshot.quorum.leader_id < 0:
+        """Logs the changes since the previous snapshot. The log starts with the first snapshot that has current metadata."""
+        if self._before is None and not snapshot.is_current:
             return
         before, self._before = self._before, snapshot
         if before is None:
+            self._conditions = {node.node_id: _condition(node) for node in snapshot.nodes}
             return
         previous = self._count, [dict(each.values) for each in self._latest.values()]
         self._nodes(before, snapshot)
@@ -114,19 +119,22 @@ class EventLog:
     # --- comparing snapshots
 
     def _nodes(self, before: Snapshot, after: Snapshot) -> None:
-        known = {node.node_id: node for node in before.nodes}
+        known, self._conditions = self._conditions, {}
         for node in after.nodes:
             old = known.get(node.node_id)
-            if old is None:
+            new = self._conditions[node.node_id] = _condition(node) or old
+            if node.node_id not in known:
                 self._append(after.at_ms, "node.added", {"node": node.node_id})
-            elif _condition(old) != _condition(node):
+            elif new != old:
                 self._cause_ms = before.at_ms
-                if _condition(node) == "up":
+                # The network fault that isolates or fences a node has usually been timed already.
+                is_timed = new in ("isolated", "fenced") and self._recent_fault_ms(node.node_id, after) is not None
+                if new == "up":
                     self._failed_ms.pop(node.node_id, None)
-                elif _condition(old) == "up" and (_condition(node) != "fenced" or self._recent_fault_ms(node.node_id, after) is None):
+                elif old == "up" and not is_timed:
                     self._failed_ms[node.node_id] = before.at_ms
-                self._append(after.at_ms, f"node.{_condition(node)}", {"node": node.node_id})
-        for node_id in known.keys() - {node.node_id for node in after.nodes}:
+                self._append(after.at_ms, f"node.{new}", {"node": node.node_id})
+        for node_id in known.keys() - self._conditions.keys():
             self._append(after.at_ms, "node.removed", {"node": node_id})
 
     def _quorum(self, before: Snapshot, after: Snapshot) -> None:
@@ -137,12 +145,12 @@ class EventLog:
             self._append(after.at_ms, "quorum.none", {})
 
     def _partitions(self, before: Snapshot, after: Snapshot) -> None:
-        if after.partitions is before.partitions:
+        if after.replication.metadata is before.replication.metadata:
             return
-        known = {(each.topic, each.partition): each for each in before.partitions}
+        known = {(each.topic, each.partition): each for each in before.replication.metadata}
         offline, left, joined = 0, set(), set()
         moves: Counter[int | None] = Counter()
-        for each in after.partitions:
+        for each in after.replication.metadata:
             old = known.get((each.topic, each.partition))
             if old is None:
                 continue
@@ -181,9 +189,11 @@ class EventLog:
         """Logs the recovery time, from the first under-replicated partition until all partitions are fully replicated again."""
         if not snapshot.partitions:
             return
-        if not snapshot.is_fully_replicated and self._unhealthy_since_ms is None:
+        replication = snapshot.replication
+        has_failed = any(counts.under_replicated for counts in (replication.counts, replication.internal_counts))
+        if has_failed and self._unhealthy_since_ms is None:
             self._unhealthy_since_ms = snapshot.at_ms
-        elif snapshot.is_fully_replicated and self._unhealthy_since_ms is not None:
+        elif replication.is_fully_replicated and self._unhealthy_since_ms is not None:
             self._append(snapshot.at_ms, "whole", {"seconds": round((snapshot.at_ms - self._unhealthy_since_ms) / 1000, 1)})
             self._unhealthy_since_ms = None
 
@@ -215,10 +225,10 @@ class EventLog:
         self._on_change([entry.as_json() for entry in self._entries])
 
 
-def _condition(node: NodeSnapshot) -> str:
-    """Returns up, fenced, paused or down. A node whose process the console cannot see is down if it does not respond."""
-    if node.process is ProcessState.STOPPED or (node.process is None and not node.is_responsive):
-        return "down"
-    if node.process is ProcessState.PAUSED:
-        return "paused"
-    return "up" if node.fenced is False else "fenced"
+def _condition(node: NodeSnapshot) -> str | None:
+    """Returns up, fenced, isolated, paused or down, or None if the node's state is not known or is about to change."""
+    if node.health in (NodeHealth.UP, NodeHealth.FENCED, NodeHealth.ISOLATED, NodeHealth.PAUSED, NodeHealth.DOWN):
+        return node.health.value
+    if node.health is NodeHealth.SILENT and node.report.process is None:
+        return "down"  # The console cannot see the processes of an external cluster.
+    return "fenced" if node.fenced and node.health is not NodeHealth.STARTING else None

@@ -6,12 +6,14 @@ Invariant: memory and traffic are bounded. Only the latest state of each subject
 from __future__ import annotations
 
 import json
-from collections.abc import AsyncIterator, Collection
+from collections.abc import Collection
 
 import trio
 
+from raftkafka.console.streams import Emit
+
 KEEP_ALIVE_S = 10.0
-"""An idle stream sends a keep-alive comment at this interval, so that each end notices when the other has disconnected."""
+"""An idle stream sends an empty event at this interval, so that each end notices when the other has disconnected."""
 
 
 class LiveState:
@@ -37,18 +39,18 @@ class LiveState:
         """Drops all other subjects, so that a page that opens later does not show outdated state."""
         self._texts = {subject: known for subject, known in self._texts.items() if subject in keep}
 
-    async def stream(self) -> AsyncIterator[str]:
-        """Yields server-sent events of the form `{subject: state}`: first every subject, then each subject that changes."""
+    async def stream(self, emit: Emit) -> None:
+        """Emits events of the form `{subject: state}`: first every subject, then each subject that changes."""
         sent_version = 0
         while True:
             changed = self._changed
             news = sorted((version, subject, text) for subject, (version, text) in self._texts.items() if version > sent_version)
             for version, subject, text in news:
                 sent_version = version
-                yield f"data: {{{json.dumps(subject)}:{text}}}\n\n"
+                await emit(f"{{{json.dumps(subject)}:{text}}}")
             if news:
                 continue
             with trio.move_on_after(KEEP_ALIVE_S) as waiting:
                 await changed.wait()
             if waiting.cancelled_caught:
-                yield ": still here\n\n"
+                await emit("")

@@ -23,6 +23,7 @@ from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient, PartitionsUnavailable
 from raftkafka.client.connection import RequestFailed
 from raftkafka.cluster.snapshot import PartitionView
+from raftkafka.cluster.state.partitions import is_internal
 from raftkafka.console.polling.live_state import LiveState
 from raftkafka.console.target import Target
 from raftkafka.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
@@ -43,11 +44,6 @@ _OFFSETS_TIMEOUT_S = 2.0
 
 Offsets = Mapping[TopicPartition, int]
 Sizes = Mapping[tuple[TopicPartition, int], int]
-
-
-def is_internal(topic: str) -> bool:
-    """Returns whether the page hides a topic by default and leaves it out of its counts."""
-    return topic.startswith("__")
 
 
 async def log_offsets(cluster: ClusterClient, partitions: Sequence[TopicPartition], timestamp: int, *, committed: bool = False) -> Offsets:

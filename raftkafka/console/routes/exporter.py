@@ -1,6 +1,11 @@
 """The console's `GET /metrics`: topic and consumer group metrics with the names of kafka_exporter, plus consumer lag in seconds.
 
-Every scrape queries the cluster. Nothing is collected between scrapes. A value that cannot be measured has no sample.
+Every scrape takes a snapshot of the cluster (`raftkafka.cluster.state`). Nothing is collected between scrapes.
+
+Invariants
+- The metrics of brokers, leaders and replicas count only what the snapshot confirms. What is unknown has its unhealthy value there, because
+  Prometheus would resolve an alert if the sample were missing.
+- An offset or a lag that cannot be measured has no sample.
 
 Sources: the README of kafka_exporter for names and labels; `kafka_consumergroup_group_lag_seconds` is the name that kafka-lag-exporter
 uses.
@@ -10,19 +15,21 @@ from __future__ import annotations
 
 import itertools
 import time
+from collections import Counter
 
 from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
+from raftkafka.cluster.state.snapshot import Health, Snapshot, derive_snapshot
+from raftkafka.cluster.state.survey import discover_nodes, survey, survey_folder_cluster
 from raftkafka.console.console import Console
 from raftkafka.console.coordinators import list_groups
 from raftkafka.console.handlers import json_handler
 from raftkafka.console.polling.lag import lag_of, oldest_unread
 from raftkafka.console.polling.topic_stats import Offsets, log_offsets
-from raftkafka.protocol.messages.metadata import MetadataResponse
+from raftkafka.console.target import CLIENT_ID
 from raftkafka.tools.consumer_groups.groups import committed_offsets, described_group
 from raftkafka.tools.consumer_groups.log_offsets import EARLIEST, LATEST
 
@@ -33,23 +40,36 @@ def routes(console: Console) -> list[Route]:
     """Returns the routes of this module."""
 
     async def handle(_: Request) -> Response:
-        page = await console.with_client(scrape)
+        page = await console.with_client(lambda cluster: scrape(console, cluster))
         return Response(str(page), 200, {"cache-control": "no-store"}, CONTENT_TYPE)
 
     return [Route("/metrics", json_handler(handle))]
 
 
-async def scrape(cluster: ClusterClient) -> str:
+async def scrape(console: Console, cluster: ClusterClient) -> str:
     """Queries the cluster and returns all metrics in the Prometheus text format."""
-    metadata = await cluster.metadata()
-    partitions = [TopicPartition(topic.name or "", each.partition_index) for topic in metadata.topics for each in topic.partitions]
+    snapshot = await _take_snapshot(console, cluster)
+    serving = {node.node_id for node in snapshot.nodes if node.is_serving}
+    partitions = [partition.id for partition in snapshot.replication.metadata if partition.leader_id in serving]
     ends = await log_offsets(cluster, partitions, LATEST)
     starts = await log_offsets(cluster, list(ends), EARLIEST)
     page = Page()
-    _add_topics(page, metadata, starts, ends)
-    for group in (await list_groups(cluster)).consumer:
-        await _add_group(page, cluster, group.group_id, starts, ends)
+    _add_cluster(page, snapshot)
+    _add_topics(page, snapshot, starts, ends)
+    if snapshot.is_current:  # A replaced leader reports an old end offset, which would make a lag look smaller.
+        for group in (await list_groups(cluster)).consumer:
+            await _add_group(page, cluster, group.group_id, starts, ends)
     return page.text()
+
+
+async def _take_snapshot(console: Console, cluster: ClusterClient) -> Snapshot:
+    target = console.target
+    layout = target.layout()
+    if layout is None:
+        reports = await survey(await discover_nodes(cluster), target.security(), client_id=CLIENT_ID)
+    else:
+        reports = await survey_folder_cluster(layout, client_id=CLIENT_ID)
+    return derive_snapshot(reports, await target.folder_findings(), at_ms=time.time_ns() // 1_000_000, previous=console.watcher.snapshot)
 
 
 class Page:
@@ -68,24 +88,30 @@ class Page:
         return "".join(f"# TYPE kafka_{name} gauge\n{''.join(samples)}" for name, samples in self._samples.items())
 
 
-def _add_topics(page: Page, metadata: MetadataResponse, starts: Offsets, ends: Offsets) -> None:
-    page.add("brokers", len(metadata.brokers))
-    for broker in metadata.brokers:
-        page.add("broker_info", 1, id=broker.node_id, address=f"{broker.host}:{broker.port}")
-    for topic in metadata.topics:
-        page.add("topic_partitions", len(topic.partitions), topic=topic.name)
-        for each in topic.partitions:
-            place = {"topic": topic.name, "partition": each.partition_index}
-            partition = TopicPartition(topic.name or "", each.partition_index)
-            if partition in ends:
-                page.add("topic_partition_current_offset", ends[partition], **place)
-            if partition in starts:
-                page.add("topic_partition_oldest_offset", starts[partition], **place)
-            page.add("topic_partition_leader", each.leader_id, **place)
-            page.add("topic_partition_leader_is_preferred", int(each.replica_nodes[:1] == [each.leader_id]), **place)
-            page.add("topic_partition_replicas", len(each.replica_nodes), **place)
-            page.add("topic_partition_in_sync_replica", len(each.isr_nodes), **place)
-            page.add("topic_partition_under_replicated_partition", int(len(each.isr_nodes) < len(each.replica_nodes)), **place)
+def _add_cluster(page: Page, snapshot: Snapshot) -> None:
+    page.add("cluster_healthy", int(snapshot.health is Health.HEALTHY))
+    page.add("cluster_metadata_current", int(snapshot.is_current))
+    brokers = [node for node in snapshot.nodes if node.is_active]
+    page.add("brokers", len(brokers))
+    for broker in brokers:
+        page.add("broker_info", 1, id=broker.node_id, address=broker.report.address)
+
+
+def _add_topics(page: Page, snapshot: Snapshot, starts: Offsets, ends: Offsets) -> None:
+    for topic, count in Counter(partition.topic for partition in snapshot.replication.metadata).items():
+        page.add("topic_partitions", count, topic=topic)
+    for partition in snapshot.partitions:
+        metadata = partition.metadata
+        place = {"topic": metadata.topic, "partition": metadata.partition}
+        if metadata.id in ends:
+            page.add("topic_partition_current_offset", ends[metadata.id], **place)
+        if metadata.id in starts:
+            page.add("topic_partition_oldest_offset", starts[metadata.id], **place)
+        page.add("topic_partition_leader", partition.leader_id, **place)
+        page.add("topic_partition_leader_is_preferred", int(metadata.replicas[:1] == (partition.leader_id,)), **place)
+        page.add("topic_partition_replicas", len(metadata.replicas), **place)
+        page.add("topic_partition_in_sync_replica", len(partition.in_sync), **place)
+        page.add("topic_partition_under_replicated_partition", int(partition.is_under_replicated is not False), **place)
 
 
 async def _add_group(page: Page, cluster: ClusterClient, group_id: str, starts: Offsets, ends: Offsets) -> None:

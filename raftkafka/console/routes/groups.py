@@ -75,6 +75,7 @@ async def show(cluster: ClusterClient, request: Request) -> dict[str, Any]:
                 "end": ends.get(each),
                 "lag": lag_of(committed.get(each), ends.get(each)),
                 "since": waiting_since.get(each),
+                "onlyMarkers": each in waiting_since and waiting_since[each] is None,
                 "member": owners.get(each),
             }
             for each in partitions

@@ -5,9 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.console.polling.lag import SHARE
+from raftkafka.console.polling.lag import SHARE, oldest_unread, share_group_lags
 from raftkafka.protocol.api_keys import ApiKey
-from raftkafka.tools.share_groups.describing import group_offsets
 from raftkafka.tools.share_groups.groups import described_group
 
 
@@ -19,7 +18,8 @@ def supports_share_groups(cluster: ClusterClient) -> bool:
 async def describe_share_group(cluster: ClusterClient, group_id: str) -> dict[str, Any]:
     """Describes a share group. Several members may share one partition. The start offset is reported in place of the committed offset."""
     group = await described_group(cluster, group_id)
-    offsets = await group_offsets(cluster, group_id)
+    lags = await share_group_lags(cluster, group_id)
+    waiting_since = await oldest_unread(cluster, {lag.partition: lag.position for lag in lags if lag.records})
     assigned = {
         member.member_id: [f"{topic.topic_name}-{number}" for topic in member.assignment.topic_partitions for number in topic.partitions]
         for member in group.members
@@ -42,15 +42,15 @@ async def describe_share_group(cluster: ClusterClient, group_id: str) -> dict[st
         ],
         "partitions": [
             {
-                "topic": topic.topic_name,
-                "partition": each.partition_index,
-                "committed": each.start_offset if each.start_offset >= 0 else None,
+                "topic": lag.partition.topic,
+                "partition": lag.partition.partition,
+                "committed": lag.position if lag.position >= 0 else None,
                 "end": None,
-                "lag": each.lag if each.lag >= 0 else None,
+                "lag": lag.records,
                 "since": None,
-                "member": ", ".join(name for name, places in assigned.items() if f"{topic.topic_name}-{each.partition_index}" in places),
+                "onlyMarkers": lag.partition in waiting_since and waiting_since[lag.partition] is None,
+                "member": ", ".join(name for name, places in assigned.items() if str(lag.partition) in places),
             }
-            for topic in sorted(offsets.topics, key=lambda topic: topic.topic_name)
-            for each in sorted(topic.partitions, key=lambda each: each.partition_index)
+            for lag in lags
         ],
     }

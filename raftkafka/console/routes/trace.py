@@ -7,21 +7,22 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import Callable
 from typing import Any
 
 import trio
 from starlette.requests import Request
 from starlette.responses import Response
-from starlette.routing import Route
+from starlette.routing import BaseRoute, Route
 
 from raftkafka.cluster.node_files import http_address
-from raftkafka.cluster.node_health import NodeHealth
-from raftkafka.cluster.snapshot import PartitionView
-from raftkafka.console.console import Console, event_stream
-from raftkafka.console.polling.health import PartitionState, node_state, partition_state, serving_nodes
+from raftkafka.cluster.state.nodes import NodeHealth, NodeSnapshot
+from raftkafka.cluster.state.partitions import PartitionCounts
+from raftkafka.cluster.state.snapshot import Snapshot
+from raftkafka.console.console import Console
+from raftkafka.console.polling.lag import TotalLag
 from raftkafka.console.polling.node_http import read_page
-from raftkafka.console.polling.watcher import NodeSnapshot, Snapshot
+from raftkafka.console.streams import Emit, stream_routes
 from raftkafka.console.target import CLIENT_ID, Target
 from raftkafka.trace.messages import Kind
 from raftkafka.trace.page import empty_page, live_page
@@ -36,7 +37,7 @@ events.
 """
 
 
-def routes(console: Console) -> list[Route]:
+def routes(console: Console) -> list[BaseRoute]:
     """Returns the routes of this module."""
 
     async def show(_: Request) -> Response:
@@ -45,28 +46,29 @@ def routes(console: Console) -> list[Route]:
     async def empty(_: Request) -> Response:
         return Response(empty_page(_title(console)), 200, {"cache-control": "no-store"}, "text/plain")
 
-    async def film(_: Request) -> Response:
-        return event_stream(_trace_events(console))
+    async def film(emit: Emit) -> None:
+        await _stream_trace(console, emit)
 
-    return [Route("/film/", show), Route("/film/empty", empty), Route("/api/film", film)]
+    return [Route("/film/", show), Route("/film/empty", empty), *stream_routes("/api/film", film)]
 
 
 def _title(console: Console) -> str:
     return f"cluster {console.target.name}"
 
 
-async def _trace_events(console: Console) -> AsyncIterator[str]:
-    """Yields the list of nodes, followed by the trace lines of all nodes as they arrive."""
+async def _stream_trace(console: Console, emit: Emit) -> None:
+    """Emits the list of nodes, followed by the trace lines of all nodes as they arrive."""
     layout = console.target.layout()
     node_ids = [node.node_id for node in (layout.nodes if layout is not None else ()) if http_address(node)]
-    yield _event({"kinds": [kind.value for kind in Kind], "nodes": [f"n{node_id}" for node_id in node_ids], "title": _title(console)})
+    names = [f"n{node_id}" for node_id in node_ids]
+    await emit(json.dumps({"kinds": [kind.value for kind in Kind], "nodes": names, "title": _title(console)}))
     send, receive = trio.open_memory_channel[str](_MAX_BUFFERED_LINES)
     async with console.open_pages.track(), trio.open_nursery() as nursery:
         for node_id in node_ids:
             nursery.start_soon(_follow, console.target, node_id, send.clone())
         nursery.start_soon(_send_node_states, lambda: console.watcher.snapshot, lambda: console.lag.total, send)
         async for line in receive:
-            yield f"data: {line}\n\n"
+            await emit(line)
 
 
 async def _follow(target: Target, node_id: int, send: trio.MemorySendChannel[str]) -> None:
@@ -95,16 +97,21 @@ def _without_bidi_controls(line: str) -> str:
 
 
 async def _send_node_states(
-    snapshot: Callable[[], Snapshot | None], lag: Callable[[], int | None], send: trio.MemorySendChannel[str]
+    snapshot: Callable[[], Snapshot | None], lag: Callable[[], TotalLag | None], send: trio.MemorySendChannel[str]
 ) -> None:
     """Sends the process state and the network faults of all nodes, and the numbers that the other views show, from each new snapshot."""
     payload: dict[str, Any] = {}
     while True:
         now = snapshot()
         if now is not None:
-            machines = {f"n{node.node_id}": _machine(now, node) for node in now.nodes}
-            own, internal = ([each for each in now.partitions if each.topic.startswith("__") is wanted] for wanted in (False, True))
-            health = {**_health(now, own), "internal": _health(now, internal), "lag": lag()}
+            machines = {f"n{node.node_id}": _machine(node) for node in now.nodes}
+            total = lag()
+            health = {
+                **_numbers(now, now.replication.counts),
+                "internal": _numbers(now, now.replication.internal_counts),
+                "lag": None if total is None else total.records,
+                "markers": None if total is None else total.markers,
+            }
             current = {"now": now.at_ms * 1000, "machines": machines, "health": health}
             if current != payload:
                 payload = current
@@ -112,25 +119,18 @@ async def _send_node_states(
         await trio.sleep(NODE_STATE_INTERVAL_S)
 
 
-def _machine(snapshot: Snapshot, node: NodeSnapshot) -> dict[str, object]:
+def _machine(node: NodeSnapshot) -> dict[str, object]:
     """The viewer labels the fault `cut` as "isolated". The other side of a network partition still works, so it does not get that label."""
-    is_isolated = node_state(node, has_quorum=snapshot.quorum.leader_id >= 0) is NodeHealth.ISOLATED
-    faults = [*(["cut"] if is_isolated else []), *(["slow"] if node.late else [])]
+    process = node.report.process
+    faults = [*(["cut"] if node.health is NodeHealth.ISOLATED else []), *(["slow"] if node.report.late else [])]
     return {
-        "state": {"running": "up", "paused": "paused"}.get(node.process.value if node.process else "", "down"),
+        "state": {"running": "up", "paused": "paused"}.get(process.value if process else "", "down"),
         "cut": bool(faults),
         "text": " ".join(faults),
     }
 
 
-def _health(snapshot: Snapshot, partitions: Sequence[PartitionView]) -> dict[str, int | None]:
-    """Counts as the Cluster view does. An offline partition may also be under-replicated."""
-    if not snapshot.has_metadata:
-        return {"under": None, "offline": None}
-    serving, has_quorum = serving_nodes(snapshot), snapshot.quorum.leader_id >= 0
-    states = [partition_state(each, min_isr=None, serving=serving, has_quorum=has_quorum) for each in partitions]
-    return {"under": sum(len(each.isr) < len(each.replicas) for each in partitions), "offline": states.count(PartitionState.OFFLINE)}
-
-
-def _event(payload: dict[str, Any]) -> str:
-    return f"data: {json.dumps(payload)}\n\n"
+def _numbers(snapshot: Snapshot, counts: PartitionCounts) -> dict[str, int | None]:
+    """Returns the viewer's counts. Without current metadata they are lower bounds, and a lower bound of 0 says nothing."""
+    numbers = {"under": counts.under_replicated, "offline": counts.offline}
+    return {name: count if count or snapshot.is_current else None for name, count in numbers.items()}

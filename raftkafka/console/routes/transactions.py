@@ -18,9 +18,10 @@ from starlette.routing import Route
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.client.connection import RequestFailed
+from raftkafka.cluster.state.partitions import is_internal
 from raftkafka.console.console import Console
 from raftkafka.console.coordinators import ask_coordinators, list_groups
-from raftkafka.console.polling.topic_stats import Offsets, is_internal, log_offsets
+from raftkafka.console.polling.topic_stats import Offsets, log_offsets
 from raftkafka.protocol.messages.describe_producers import ProducerState
 from raftkafka.protocol.messages.describe_transactions import DescribeTransactionsRequest, TransactionState
 from raftkafka.protocol.messages.list_transactions import ListTransactionsRequest

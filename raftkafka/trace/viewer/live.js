@@ -169,8 +169,7 @@ function openLive() {
   let live = null;
   let isOpen = false;
   let dueAt = 0;
-  new EventSource("../api/film").onmessage = (event) => {
-    const update = JSON.parse(event.data);
+  openStream("../", "api/film", (update) => {
     if (update.kinds) {
       live = new LiveTrace(update.nodes, update.kinds, update.title);
       return;
@@ -191,7 +190,7 @@ function openLive() {
     addLiveButton("now", t("live.now"), () => goTo(model.end));
     goTo(model.end);
     showRange(model.end - FIRST_SPAN_US, model.end);
-  };
+  });
 }
 
 openLive();

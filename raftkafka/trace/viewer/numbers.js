@@ -55,6 +55,12 @@ function numbersAt(at) {
   return { ...found, ...trace.health?.findLast(([since]) => since <= at)?.[1] };
 }
 
+/** Returns the remark after a number: the internal partitions that it leaves out, or that a lag has no records. */
+function noteOf(name, found) {
+  if (name === "lag") return found.lag > 0 && found.markers === found.lag ? t("number.markers") : "";
+  return found.internal[name] ? t("number.internal", { count: found.internal[name] }) : "";
+}
+
 /** Shows the metrics, and highlights under-replicated and offline partitions. */
 function showNumbers(at) {
   const found = numbersAt(at);
@@ -70,7 +76,7 @@ function showNumbers(at) {
   }
   NUMBERS.forEach((name, index) => {
     element(`number-${name}`).textContent = String(found[name] ?? "–");
-    box.children[index].lastChild.textContent = found.internal[name] ? t("number.internal", { count: found.internal[name] }) : "";
+    box.children[index].lastChild.textContent = noteOf(name, found);
     box.children[index].className = found[name] && (name === "under" || name === "offline") ? "bad" : found[name] ? "" : "zero";
   });
 }

@@ -22,12 +22,13 @@ export function open(root) {
 function quorum() {
   const now = live.nodes?.quorum;
   if (!now) return card(t("balance.quorum"), null, loading());
+  const isUp = (id) => live.nodes.nodes.find((node) => node.id === id)?.state === "up";
   const ends = Object.entries(now.ends).map(([id, end]) => [Number(id), end]);
   return card(
     t("balance.quorum"),
     null,
     h("p", null, now.leader < 0 ? t("story.quorum.none") : t("balance.leads", { node: now.leader, epoch: now.epoch, offset: now.highWatermark })),
-    h("div", { class: "legend" }, ends.map(([id, end]) => h("span", { key: id }, chip(id, id === now.leader ? "lead" : "insync"), ` ${end < 0 ? "–" : t("balance.has", { offset: number(end) })}`))),
+    h("div", { class: "legend" }, ends.map(([id, end]) => h("span", { key: id }, chip(id, id === now.leader ? "lead" : isUp(id) ? "insync" : "unknown"), ` ${end < 0 ? "–" : t("balance.has", { offset: number(end) })}`))),
     command(tool("kafka-metadata-quorum", "describe", "--status")),
   );
 }

@@ -3,7 +3,7 @@
 import { command, tool } from "../commands.js";
 import { confirmAction } from "../dialogs.js";
 import { h, show } from "../dom.js";
-import { lagOf, lagView, topicsOf } from "../lag.js";
+import { lagOf, lagView, markersHint, topicsOf } from "../lag.js";
 import { resetOffsets } from "../offset_reset.js";
 import { action, actions, card, contains, dataView, empty, failureText, filterField, groupLink, partitionLink, polled, table, tag, topicLink } from "../parts.js";
 import { follow, live, post } from "../server.js";
@@ -34,7 +34,7 @@ function openAll(root) {
     const all = Object.entries(groups).sort().map(([name, group]) => ({ name, ...group }));
     const shown = all.filter((each) => contains(each.name, text));
     const nothing = all.length ? empty(t("shell.noMatch")) : !live.groupsIncomplete && empty(t("groups.none"));
-    return [h("div", null, live.groupsIncomplete && failureText(t("groups.incomplete"))), shown.length ? table(columns, shown, (each) => each.name, { order }) : nothing];
+    return [h("div", null, live.groupsIncomplete && failureText(t("groups.incomplete"))), shown.length ? table(columns, shown, (each) => each.name, { order }) : nothing, markersHint(shown.map((each) => lagOf(each)))];
   };
   const draw = () => show(root, card(t("groups.name"), filterField(text, (value) => { text = value; draw(); }), dataView(live.groups, live.groupsFailure, list)));
   return follow(["groups", "groupsFailure", "groupsIncomplete"], draw);
@@ -65,17 +65,18 @@ function isShared(group) {
 }
 
 function partitions(group, order, reset) {
-  const lateMs = (each) => (each.since > 0 ? Date.now() - each.since : each.lag === 0 ? 0 : null);
+  const lateMs = (each) => (each.since > 0 ? Date.now() - each.since : each.lag === 0 || each.onlyMarkers ? 0 : null);
+  const lagIn = (each) => ({ value: each.lag, markers: each.onlyMarkers ? each.lag : 0 });
   const columns = [
     [t("topics.partition"), (each) => partitionLink(each.topic, each.partition), "full", (each) => `${each.topic} ${each.partition}`],
     [t("groups.committed"), (each) => known(each.committed), "number", (each) => each.committed],
     [t("topics.end"), (each) => known(each.end), "number", (each) => each.end],
-    [t("groups.lag"), (each) => lagView({ value: each.lag }), "number", (each) => each.lag],
+    [t("groups.lag"), (each) => lagView(lagIn(each)), "number", (each) => each.lag],
     [t("groups.late"), (each) => known(lateMs(each), duration), "number", lateMs],
     [t("groups.member"), (each) => h("span", { class: "quiet" }, each.member || t("groups.nobody")), "name"],
     !isShared(group) && actions((each) => action(t("groups.resetOne"), () => reset(each), "quiet")),
   ];
-  return table(columns, group.partitions, (each) => `${each.topic}-${each.partition}`, { order });
+  return [table(columns, group.partitions, (each) => `${each.topic}-${each.partition}`, { order }), markersHint(group.partitions.map(lagIn))];
 }
 
 function members(group) {

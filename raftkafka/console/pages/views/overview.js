@@ -5,7 +5,7 @@ import { command } from "../commands.js";
 import { h, show } from "../dom.js";
 import { faultButtons, hasNetworkFault } from "../fault_bar.js";
 import { faultCommand, injectFault } from "../faults.js";
-import { PARTITION_LEVELS, countStates, hasMetadata, health, isInternal, ledBy, nodeColour, partitions } from "../health.js";
+import { PARTITION_LEVELS, hasMetadata, health, isInternal, ledBy, nodeColour, partitions } from "../health.js";
 import { action, attempt, card, chip, empty, figure, loading, partitionLink, replicaChips } from "../parts.js";
 import { follow, live, post } from "../server.js";
 import { atLeast, bytes, clock, known, listed, number, rounded, t } from "../texts.js";
@@ -26,9 +26,16 @@ function nodes() {
   return h(
     "section",
     { "aria-label": t("overview.nodes") },
-    h("div", null, hasNetworkFault() && h("div", { class: "bar" }, h("span", { class: "warn" }, t("overview.disturbed")), action(t("fault.heal"), () => injectFault("heal")), command(faultCommand({ what: "heal" })))),
+    h("div", null, healBar()),
     h("div", { class: "nodes" }, live.nodes.nodes.map(node)),
   );
+}
+
+/** Offers to heal the cluster while a fault is in force that will not end by itself. */
+function healBar() {
+  const isPending = live.nodes.pendingFaults.length > 0;
+  if (!isPending && !hasNetworkFault()) return null;
+  return h("div", { class: "bar" }, h("span", { class: "warn" }, t(isPending ? "overview.pending" : "overview.disturbed")), action(t(isPending ? "fault.undo" : "fault.heal"), () => injectFault("heal")), command(faultCommand({ what: "heal" })));
 }
 
 function node(each) {
@@ -60,11 +67,12 @@ function map() {
   if (!hasMetadata()) return card(t("overview.partitions"), null, empty(t("health.noMetadata")));
   if (!all.length) return card(t("overview.partitions"), null, empty(t("overview.noTopics"), " ", h("a", { href: "#/topics" }, t("topics.create"))));
   const shown = all.slice(0, MAP_LIMIT);
-  const counts = countStates(all);
-  const figures = ["short", "atMin", "underMin", "offline"].map((state) => figure(t(`partition.state.${state}`), number(counts[state]), `${state} ${counts[state] ? PARTITION_LEVELS[state] : ""}`, t(`partition.state.${state}.what`)));
+  const { counts, isCurrent } = live.nodes;
+  const isIncomplete = { short: counts.maybeShort > 0, atMin: !isCurrent, underMin: !isCurrent, offline: counts.unknown > 0 };
+  const figures = ["short", "atMin", "underMin", "offline"].map((state) => figure(t(`partition.state.${state}`), atLeast(counts[state], isIncomplete[state]), `${state} ${counts[state] ? PARTITION_LEVELS[state] : ""}`, t(`partition.state.${state}.what`)));
   return card(
     t("overview.partitions"),
-    h("span", { class: "legend" }, ["lead", "insync", "out"].map((how) => h("span", null, chip(1, how), " ", t(`legend.${how}`)))),
+    h("span", { class: "legend" }, ["lead", "insync", "out", ...(isCurrent ? [] : ["unknown"])].map((how) => h("span", null, chip(1, how), " ", t(`legend.${how}`)))),
     h("dl", { class: "figures counts" }, figure(t("overview.total"), number(all.length), "total", t("shell.withoutInternal")), figures),
     h("div", { class: "map" }, shown.map(partition)),
     all.length > shown.length && h("p", null, h("a", { href: "#/topics" }, t("overview.more", { count: all.length - shown.length }))),
@@ -77,7 +85,7 @@ function partition(each) {
   return h("div", { key: `${each.topic}-${each.index}`, class: `partition ${isShort ? "short " : ""}${each.state}`, title: `${t(`partition.state.${each.state}`)}, ${detail}` }, partitionLink(each.topic, each.index), replicaChips(each));
 }
 
-const ERROR_EVENTS = ["node.down", "quorum.none", "partitions.offline", "isr.left"];
+const ERROR_EVENTS = ["node.down", "node.isolated", "quorum.none", "partitions.offline", "isr.left"];
 
 function eventLog() {
   const lines = [...(live.story || [])].reverse();

@@ -3,7 +3,7 @@
 import { command, topicCommand } from "../commands.js";
 import { afterFrame, h, show } from "../dom.js";
 import { PARTITION_LEVELS, hasMetadata, isInternal, partitionsOf, topicExists } from "../health.js";
-import { lagOf, lagView, topicsOf } from "../lag.js";
+import { lagOf, lagView, markersHint, topicsOf } from "../lag.js";
 import { messages } from "../messages.js";
 import { action, actions, card, contains, empty, failureText, filterField, groupLink, loading, polled, replicaChips, table, tabs, tag, topicLink } from "../parts.js";
 import { follow, live } from "../server.js";
@@ -47,8 +47,8 @@ function topicTable(names, options) {
   const readers = readersByTopic();
   const rows = names.map((name) => ({ name, all: partitionsOf(name), volume: Object.hasOwn(live.volumes || {}, name) ? live.volumes[name] : null, readers: readers.get(name) ?? [] }));
   const replicas = ({ all }) => Math.max(...all.map((each) => each.replicas.length));
-  const maxLag = (row) => ({ value: row.readers[0]?.value, isIncomplete: live.groupsIncomplete || row.readers.some((each) => each.isIncomplete) });
-  return table(
+  const maxLag = (row) => ({ value: row.readers[0]?.value, markers: row.readers[0]?.markers, isIncomplete: live.groupsIncomplete || row.readers.some((each) => each.isIncomplete) });
+  const list = table(
     [
       [t("topics.topic"), ({ name, all }) => [topicLink(name), stateTags(all)], "full name", ({ name }) => name],
       [t("topics.partitions"), ({ all }) => number(all.length), "number", ({ all }) => all.length],
@@ -63,6 +63,7 @@ function topicTable(names, options) {
     (each) => each.name,
     options,
   );
+  return [list, markersHint(rows.flatMap((row) => row.readers))];
 }
 
 /** Returns a tag for each unhealthy state that these partitions are in. */
@@ -82,12 +83,12 @@ function readersByTopic() {
       found.get(topic).push({ name, ...(live.groupsFailure ? {} : lagOf(group, [topic])) });
     }
   }
-  for (const readers of found.values()) readers.sort((a, b) => (b.value ?? -1) - (a.value ?? -1));
+  for (const readers of found.values()) readers.sort((a, b) => (b.value ?? -1) - (a.value ?? -1) || (a.markers ?? 0) - (b.markers ?? 0));
   return found;
 }
 
-function reader({ name, value, isIncomplete }) {
-  return h("span", { key: name, class: "reader" }, groupLink(name), h("span", { class: value ? "warn" : "quiet" }, ` ${t("topics.behind", { count: atLeast(value, isIncomplete) })}`));
+function reader({ name, ...lag }) {
+  return h("span", { key: name, class: "reader" }, groupLink(name), " ", h("span", { class: "quiet" }, lagView(lag, (count) => t("topics.behind", { count }))));
 }
 
 function openOne(root, name, tab) {
@@ -112,6 +113,7 @@ function partitions(name, draw) {
     each.reassignment && tag(t("reassign.running"), "accent"),
     each.awaited.length > 0 && h("p", { class: "hint" }, t("partition.awaits", { nodes: listed(each.awaited) })),
   ];
+  const inSyncCount = ({ replicaStates }) => (replicaStates.includes("unknown") ? null : replicaStates.filter((each) => each === "insync").length);
   const buttons = (each) => [
     action(t("lead.move"), () => moveLeader(each), "quiet"),
     each.reassignment ? action(t("reassign.cancel"), () => cancelReassignment(each, source.refresh), "quiet") : action(t("reassign.do"), () => reassign(each, source.refresh), "quiet"),
@@ -120,7 +122,7 @@ function partitions(name, draw) {
     [t("topics.partition"), (each) => each.index],
     [t("reassign.replicas"), replicaChips],
     [t("groups.state"), state],
-    [t("topics.isr"), (each) => `${each.isr.length} / ${known(each.minIsr)}`, "number"],
+    [t("topics.isr"), (each) => `${known(inSyncCount(each))} / ${known(each.minIsr)}`, "number"],
     [t("topics.epoch"), (each) => each.epoch, "number"],
     [t("topics.start"), (each) => known(each.start), "number"],
     [t("topics.end"), (each) => known(each.end), "number"],

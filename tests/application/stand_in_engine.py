@@ -189,3 +189,15 @@ def running_engine(directory: Path) -> Iterator[Engine]:
             for container in engine.history:
                 container.send_signal(signal.SIGKILL)
                 container.wait()
+
+
+def main() -> None:
+    """Runs an engine until SIGTERM. The argument is the directory for its clients."""
+    stopping = threading.Event()
+    signal.signal(signal.SIGTERM, lambda *_: stopping.set())
+    with running_engine(Path(sys.argv[1])):
+        stopping.wait()
+
+
+if __name__ == "__main__":
+    main()

@@ -3,7 +3,8 @@
     python -m tests.applications.suite [--seeds 1,2,3] [--jobs N] [--only bug|twin] [--output DIR] [NAME ...]
 
 Each folder has one source file, whose first comment names the bug, and a `chaos.toml`. The twin is the same program with FIXED=1 in its
-environment. The programs are built into build/applications, and the commands find them through the variables of `environment()`.
+environment. `service.py` has what several of the programs have in common. The programs are built into build/applications, and the
+commands find them through the variables of `environment()`.
 """
 
 from __future__ import annotations
@@ -42,6 +43,18 @@ APPLICATIONS = {
         Application("repeated-insert", "confluent-kafka", "input-repeated", "duplicate-input"),
         Application("no-idempotence", "confluent-kafka", "duplicated-by-retry"),
         Application("one-replica", "confluent-kafka", "too-few-replicas"),
+        Application("slow-commits", "confluent-kafka", "input-lost", "committed-before-processing"),
+        Application("slow-start", "confluent-kafka", "input-lost", "output-truncated"),
+        Application("in-container", "confluent-kafka", "input-lost", "committed-before-processing"),
+        Application("marked-before-work", "confluent-kafka", "input-lost"),
+        Application("flush-timeout", "confluent-kafka", "input-lost", "committed-before-acknowledgement"),
+        Application("dead-poll-loop", "confluent-kafka", "stopped-working"),
+        Application("half-fan-out", "confluent-kafka", "input-lost", "partial-output"),
+        Application("repeats-in-record", "confluent-kafka", "input-repeated"),
+        Application("restore-consumer", "confluent-kafka", "input-lost", "output-aborted"),
+        Application("delayed-outbox", "confluent-kafka", "input-lost", "committed-before-processing"),
+        Application("two-outputs", "confluent-kafka", "input-lost"),
+        Application("read-model", "confluent-kafka", "input-lost"),
         Application("commit-first", "kafka-python", "input-lost", "committed-before-processing"),
         Application("no-retries", "kafka-python", "rejected-records-dropped"),
         Application("poison-record", "aiokafka", "application-crashed"),
@@ -90,10 +103,11 @@ def java_class_path() -> str:
 
 def environment(application: Application, variant: str) -> dict[str, str]:
     """Returns the environment in which the commands of an application's `chaos.toml` work."""
+    program_folders = (HERE / application.name, BUILD / "bin", Path(sys.executable).parent)
     return {
         **os.environ,
         "FIXED": "1" if variant == "twin" else "0",
-        "PATH": os.pathsep.join((str(BUILD / "bin"), str(Path(sys.executable).parent), os.environ["PATH"])),
+        "PATH": os.pathsep.join([*map(str, program_folders), os.environ["PATH"]]),
         "NODE_PATH": str(BUILD / "node_modules"),
         **({"CLASSPATH": java_class_path()} if application.library == "Java" else {}),
     }

@@ -33,6 +33,8 @@ LATE_REPORT_S = 10.0
 """An input command may report a made id this long after the id has reached an output topic. The final analysis has no such limit."""
 PAUSE_PER_REFRESH_TIME = 20
 """A refresh reads all observations, so it happens less often as they grow."""
+PAUSE_PER_ELAPSED_TIME = 3
+"""On a busy machine, a refresh takes far longer than its CPU time. It must still leave the faults their turn at the observations."""
 
 
 class Flow:
@@ -175,9 +177,12 @@ class Flow:
 
     def _refresh_if_due(self) -> None:
         if time.monotonic() >= self._refresh_due_s:
+            began_s = time.monotonic()
             began_cpu_s = time.thread_time()
             self.refresh()
-            self._refresh_due_s = time.monotonic() + PAUSE_PER_REFRESH_TIME * (time.thread_time() - began_cpu_s)
+            pause_for_cpu_s = PAUSE_PER_REFRESH_TIME * (time.thread_time() - began_cpu_s)
+            pause_for_waiting_s = PAUSE_PER_ELAPSED_TIME * (time.monotonic() - began_s)
+            self._refresh_due_s = time.monotonic() + max(pause_for_cpu_s, pause_for_waiting_s)
 
     def _search_topics(self, seen: Observations) -> None:
         may_report_late = self.input.command is not None and not self.feeder.is_done

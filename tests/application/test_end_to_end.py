@@ -6,8 +6,10 @@ from collections.abc import Sequence
 
 import pytest
 
+from jepsen_like.application.measuring.measurements import Measurements
 from jepsen_like.application.observations import Client, Partition, Process
 from jepsen_like.application.outputs.settings import Guarantee
+from jepsen_like.application.running.catch_up import patience_s
 from jepsen_like.application.verdict import Result
 from tests.application.build import Run
 from tests.application.pipelines import IDS, ONCE, A, B, C, D, causes, fetched_four, verdict, write
@@ -43,6 +45,17 @@ def test_lost_record_has_its_cause_and_its_timeline(run: Run) -> None:
         "app resumed orders-0 at offset 4.",
     ]
     assert verdict(run, Guarantee.AT_MOST_ONCE).result is Result.PASSED
+
+
+@pytest.mark.parametrize("output_delay_s", [1, 45, 120])
+def test_run_waits_long_enough_to_call_an_input_lost(run: Run, output_delay_s: float) -> None:
+    write(run, 21, A, B, C)
+    run.commit(22, 4)
+    run.seen.measured = Measurements(output_delay_s=output_delay_s)
+    run.seen.healed_s = 15
+    run.seen.output_grew_s = 21
+    run.seen.end_s = 21 + patience_s(run.seen)
+    assert causes(verdict(run)) == {"input-lost committed-before-processing": 1}
 
 
 def test_output_with_a_reused_sequence_is_lost_although_it_was_acknowledged(run: Run) -> None:

@@ -44,7 +44,7 @@ class FinalState:
 def find_losses(seen: Observations, logs: Logs, traces: Traces, comparison: Comparison, state: FinalState) -> Losses:
     """Returns the missing inputs that the application would not have written with more time either."""
     missing = comparison.missing
-    patience_s = max(MIN_OUTPUT_PATIENCE_S, OUTPUT_DELAY_FACTOR * (seen.measured.output_delay_s or 0.0))
+    patience_s = overdue_after_s(seen)
     committed = _committed(logs, traces, missing, before_s=seen.end_s - patience_s)
 
     if seen.gaps or _has_work_in_later_stage(seen, state):
@@ -72,6 +72,11 @@ def find_losses(seen: Observations, logs: Logs, traces: Traces, comparison: Comp
     undecided_count = len(missing) - len(lost)
     doubt = f"The output lacks {counted(undecided_count, 'input record')}, but {reason}" if undecided_count else None
     return Losses(lost=lost, doubt=doubt)
+
+
+def overdue_after_s(seen: Observations) -> float:
+    """Returns how long the output must not have grown before a missing input counts as lost."""
+    return max(MIN_OUTPUT_PATIENCE_S, OUTPUT_DELAY_FACTOR * (seen.measured.output_delay_s or 0.0))
 
 
 def without_answered_by_output(seen: Observations, backlogs: Sequence[Backlog]) -> list[Backlog]:

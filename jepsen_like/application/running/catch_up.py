@@ -7,7 +7,7 @@ import time
 
 from jepsen_like.application import thresholds
 from jepsen_like.application.checks import progress
-from jepsen_like.application.checks.losses import without_answered_by_output
+from jepsen_like.application.checks.losses import overdue_after_s, without_answered_by_output
 from jepsen_like.application.findings import counted
 from jepsen_like.application.logs import Logs
 from jepsen_like.application.observations import Observations
@@ -16,6 +16,12 @@ from jepsen_like.application.running.watch import Watch
 from jepsen_like.application.settings import Application
 
 _CHECK_INTERVAL_S = 0.5
+
+
+def patience_s(seen: Observations) -> float:
+    """Returns how long the run waits after the latest progress. By then, the checks can call a backlog stuck and an input lost."""
+    decided_after_s = max(progress.stuck_after_s(seen), overdue_after_s(seen))
+    return max(thresholds.CATCH_UP_S, decided_after_s + thresholds.SETTLE_S)
 
 
 class CatchUp:
@@ -47,8 +53,7 @@ class CatchUp:
         """Returns when the wait ends. Unless the user has set a limit, the time counts from the latest progress."""
         if self._application.catch_up_s is not None:
             return self._began_s + self._application.catch_up_s
-        patience_s = max(thresholds.CATCH_UP_S, progress.stuck_after_s(seen) + thresholds.SETTLE_S)
-        return min(self._progress_s + patience_s, self._began_s + thresholds.LONGEST_CATCH_UP_S)
+        return min(self._progress_s + patience_s(seen), self._began_s + thresholds.LONGEST_CATCH_UP_S)
 
     def _work_left(self, seen: Observations) -> str | None:
         """Returns what the run is still waiting for."""

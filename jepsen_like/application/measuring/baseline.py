@@ -132,10 +132,14 @@ class Baseline:
         def has_arrived() -> bool:
             return missing_count() == 0 if needs_all else missing_count() < len(sample)
 
+        def limit_s() -> float:
+            """Returns the time that a missing input gets. The very first output may need longer, as the application warms up."""
+            return (self._application.catch_up_s or self._patience_s) if flow.appearances else self._patience_s
+
         def is_over() -> bool:
             # The inputs before the sample count as progress too, because a slow application works on those first.
             progress_s = max(began_s, flow.last_arrival_s(sent_until_s=sample[-1].sent_s))
-            return has_arrived() or time.time() - progress_s > self._patience_s
+            return has_arrived() or time.time() - progress_s > limit_s()
 
         self._watch.wait(is_over, timeout_s=math.inf, doing=lambda: f"waiting for the output of {counted(missing_count(), 'input')}")
         if has_arrived():
@@ -148,7 +152,7 @@ class Baseline:
             raise SetupFailed(Symptom.NO_OUTPUT, f"No input has reached the output within {self._patience_s:.0f} s.")
         flow.judge_only(sample)
         share = f"{missing_count()} of {counted(len(sample), 'input')}"
-        text = f"Without any fault, {share} did not reach the output within {self._patience_s:.0f} s."
+        text = f"Without any fault, {share} did not reach the output within {limit_s():.0f} s."
         raise SetupFailed(Symptom.MISSING_OUTPUT, text)
 
     def _take_sample(self, flow: Flow) -> Sequence[FedInput]:

@@ -9,6 +9,7 @@ import pytest
 from jepsen_like.application.inputs.settings import Input, InputRecord
 from jepsen_like.application.measuring import timing
 from jepsen_like.application.measuring.rate import Progress, RateMeter
+from jepsen_like.application.observations import Client
 from jepsen_like.application.running.pacer import DEFAULT_PER_S, Pacer
 from tests.application.build import Run
 
@@ -40,6 +41,16 @@ def test_records_that_are_written_only_at_the_start_have_no_interval() -> None:
     assert timing.send_interval_s(run.seen, steady_s=5, now_s=20) is None
     run.send(6, "b")
     assert timing.send_interval_s(run.seen, steady_s=5, now_s=20) == 14
+
+
+@pytest.mark.parametrize(("other_start", "expected"), [(0, True), (8, False)])
+def test_rebalance_is_not_taken_for_two_instances_that_read_everything(other_start: int, expected: bool) -> None:
+    run = Run()
+    run.seen.clients["other"] = Client("app", 2)
+    run.feed(1, "a" * 20)
+    run.fetch(6, 0, 12)
+    run.fetch(7, other_start, 20, client="other")
+    assert timing.was_fetched_twice(run.seen, steady_s=5) is expected
 
 
 class Pace:

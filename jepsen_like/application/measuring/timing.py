@@ -72,13 +72,15 @@ def handling_s(seen: Observations, steady_s: float) -> float | None:
 
 
 def was_fetched_twice(seen: Observations, steady_s: float) -> bool:
-    """Whether several instances read the same input partition side by side, as they do if each has a group of its own."""
+    """Whether most inputs went to several instances, as they do if each instance has a group of its own. A rebalance repeats only a few."""
     input_partitions = {send.partition for send in seen.inputs}
-    for partition, deliveries in grouped(since(seen.deliveries, steady_s), lambda delivery: delivery.partition).items():
-        readers = {instance_of(seen, delivery) for delivery in deliveries if not delivery.share_group}
-        if partition in input_partitions and len(readers) > 1:
-            return True
-    return False
+    readers: dict[tuple[Partition, int], set[int]] = {}
+    for delivery in since(seen.deliveries, steady_s):
+        if delivery.partition in input_partitions:
+            for offset in range(delivery.start_offset, delivery.end_offset):
+                readers.setdefault((delivery.partition, offset), set()).add(instance_of(seen, delivery))
+    shared_count = sum(len(instances) > 1 for instances in readers.values())
+    return shared_count > len(readers) / 2
 
 
 def _advancing_commits(seen: Observations, group: str) -> list[Commit]:

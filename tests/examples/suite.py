@@ -2,8 +2,8 @@
 
     python -m tests.examples.suite [--seeds 1,2,3] [--jobs N] [--only bug|twin] [--output DIR] [NAME ...]
 
-An example is the correct service, which the options call the twin. With MISTAKE=1 in its environment, it is the bug. The dependencies of an
-example are installed into build/examples/NAME, whose `bin` comes first in the PATH of its commands.
+An example is the correct service, which the options call the twin. With MISTAKE=1 in its environment, it is the bug. The dependencies of a
+Python example are installed into build/examples/NAME, whose `bin` comes first in the PATH of its commands.
 """
 
 from __future__ import annotations
@@ -51,11 +51,29 @@ def build_outbox(folder: Path) -> None:
     install_requirements(folder)
 
 
+def build_with_maven(folder: Path) -> None:
+    """Builds the jar of an example into its `target` folder, where its chaos.toml expects it."""
+    require("java", "mvn")
+    built = folder / "target" / ".built"
+    sources = [folder / "pom.xml", *(folder / "src").rglob("*")]
+    if any(is_outdated(built, source) for source in sources):
+        subprocess.run(["mvn", "--quiet", "--batch-mode", "package"], cwd=folder, check=True)
+        built.touch()
+
+
+def build_connect(folder: Path) -> None:
+    require("curl")
+    build_with_maven(folder)
+
+
 EXAMPLES = {
     example.name: example
     for example in (
         Example("outbox", build_outbox, "input-lost", "accepted-before-acknowledgement"),
         Example("protobuf", install_requirements, "input-lost", "committed-before-acknowledgement"),
+        Example("spring", build_with_maven, "input-lost", "committed-before-acknowledgement"),
+        Example("streams", build_with_maven, "verify-failed"),
+        Example("connect", build_connect, "input-lost", "committed-before-output"),
     )
 }
 

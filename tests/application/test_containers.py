@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import os
 import subprocess
-from collections.abc import Iterator
 from pathlib import Path
 
 import click
@@ -18,19 +16,12 @@ from jepsen_like.application.processes.instances import Instance
 from jepsen_like.application.thresholds import MAX_RESTARTS
 from raftkafka.cluster.waiting import wait_until
 from tests.application.launching import Launched, killed_afterwards, launched
-from tests.application.stand_in_engine import Container, Engine, running_engine
+from tests.application.stand_in_engine import Container, Engine
 
 pytestmark = pytest.mark.slow
 
 SERVICE = "'exec sleep 600'"
 ATTACHED = f"docker run --name app-{{instance}} {SERVICE}"
-
-
-@pytest.fixture
-def engine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Engine]:
-    with running_engine(tmp_path / "engine") as running:
-        monkeypatch.setenv("PATH", f"{running.directory}:{os.environ['PATH']}")
-        yield running
 
 
 def started(run: Launched) -> Instance:

@@ -12,9 +12,12 @@ from tests import balancing
 from tests.cluster.real_cluster import RealCluster
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def shared_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCluster]:
-    """A three-broker cluster, shared by all tests that inject no faults."""
+    """A three-broker cluster, shared by the tests of a module that inject no faults.
+
+    Starting another costs less CPU time than letting this one idle in each worker until the end of the run.
+    """
     cluster = RealCluster(tmp_path_factory.mktemp("shared"))
     try:
         cluster.up()

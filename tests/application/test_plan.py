@@ -10,7 +10,7 @@ import attrs
 from jepsen_like.application.faults.broker_plan import BrokerPlan
 from jepsen_like.application.faults.instance_plan import InstancePlan, outage_s_of
 from jepsen_like.application.measuring.measurements import Measurements
-from jepsen_like.application.observations import Partition
+from jepsen_like.application.observations import FaultSpan, Partition
 from jepsen_like.chaos.nemesis import save_plan
 from raftkafka.cluster.faults.active_fault import FaultRecord
 from raftkafka.cluster.faults.plans import parse_plan
@@ -95,6 +95,17 @@ def test_records_that_are_written_only_at_the_start_get_no_faults() -> None:
     run.seen.measured = Measurements(steady_s=2)
     assert instance_plan(run).outages == {}
     assert [fault.kind for fault in faults_of(BrokerPlan(run.seen, seed=1).first_trials())] == ["kill-with-lag"]
+
+
+def test_records_that_are_written_after_every_restart_get_no_faults_either() -> None:
+    run = consumer()
+    run.seen.measured = Measurements(steady_s=1.5)
+    run.seen.faults.append(FaultSpan(kind="kill-instance", text="kill instance 1", at_s=10, until_s=12, instance=1))
+    run.restart(10)
+    run.send(13, "the connector is running")
+    assert not any(trial.needs_producer for trial in BrokerPlan(run.seen, seed=1).first_trials())
+    run.send(20, "a rare output")
+    assert any(trial.needs_producer for trial in BrokerPlan(run.seen, seed=1).first_trials())
 
 
 def test_each_topic_fails_alone_and_gets_long_outages_in_turn() -> None:

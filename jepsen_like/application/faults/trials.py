@@ -51,7 +51,7 @@ class Usage:
 
 def usage_of(seen: Observations) -> Usage:
     steady_s = seen.measured.steady_s
-    sends = since(seen.sends, steady_s)
+    sends = _sends_at_work(seen)
     return Usage(
         sends=sends,
         consumes=bool(since(seen.deliveries, steady_s)),
@@ -60,6 +60,17 @@ def usage_of(seen: Observations) -> Usage:
         has_plain_commits=any(not commit.is_transactional for commit in since(seen.commits, steady_s)),
         has_transactions=any(send.header.is_transactional for send in sends),
     )
+
+
+def _sends_at_work(seen: Observations) -> list[Send]:
+    """Returns the sends since the start, except those to topics that are written only while an instance starts or rejoins its group.
+
+    Kafka Connect writes its status topic at these times, for example. A fault that is aimed at such a producer would always miss.
+    """
+    sends = since(seen.sends, seen.measured.steady_s)
+    settling_s = seen.measured.steady_s - seen.start_s
+    topics = {send.partition.topic for send in sends if not seen.has_instance_fault(send.at_s - settling_s, send.at_s)}
+    return [send for send in sends if send.partition.topic in topics]
 
 
 def step_of(text: str, rng: Random, *, duration_s: float, at_s: float = 0.0) -> Step:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from bisect import bisect_right
 from collections import defaultdict
 from itertools import pairwise
@@ -74,8 +75,12 @@ class LeaderReader:
         """Returns `latest_s` if the leader's broker was still serving then, or else the time at which it last did."""
         times_s = self._serving_times_s[leadership.broker]
         next_index = bisect_right(times_s, latest_s)
-        last_served_s = max(leadership.at_s, times_s[next_index - 1]) if next_index else leadership.at_s
-        kept_serving = next_index < len(times_s) and times_s[next_index] - last_served_s < thresholds.SERVING_GAP_S
+        last_served_s = leadership.at_s
+        if next_index > 0:
+            last_served_s = max(last_served_s, times_s[next_index - 1])
+        # A broker records at short intervals that it is serving. One that was killed has no further record at all.
+        next_served_s = times_s[next_index] if next_index < len(times_s) else math.inf
+        kept_serving = next_served_s - last_served_s < thresholds.SERVING_GAP_S
         return latest_s if kept_serving else min(latest_s, last_served_s)
 
     def _end(self, broker: Broker, partition: Partition, at_s: float) -> None:

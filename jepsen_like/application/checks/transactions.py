@@ -70,6 +70,7 @@ def check_aborted_input(seen: Observations, logs: Logs, *, except_topics: Collec
     transactional_sends = [send for send in seen.sends if send.header.is_transactional and send.partition.topic not in except_topics]
     transactional_commits = [commit for commit in logs.commits if commit.is_transactional]
     sends_by_producer = grouped(transactional_sends, lambda send: send.header.producer_id)
+    # `logs.commits` has only the commits that took effect. The attempts also include those of aborted transactions.
     attempts_by_producer = grouped(seen.commits, lambda commit: commit.producer_id)
     for producer_id, commits in grouped(transactional_commits, lambda commit: commit.producer_id).items():
         sends = sends_by_producer[producer_id]

@@ -68,7 +68,10 @@ class ReportReader:
         return False
 
     def _accept_sent_id(self, sent_id: str, *, made_id: str | None, key: str | None) -> bool:
-        """Handles the forms ID and ID MADE_ID."""
+        """Accepts an input that was reported as ID or as ID MADE_ID. Returns false if the second word cannot be a made id.
+
+        Such a report also shows that the earlier lines which looked like a lone made id were other output, so they are withdrawn.
+        """
         if made_id is not None and _SHORT_ID.fullmatch(made_id):
             raise FeedError(
                 f"the input command reported the made id {made_id!r} for {sent_id}, which is too short to be recognized in the output. "

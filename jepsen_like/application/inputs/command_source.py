@@ -53,8 +53,10 @@ class CommandSource:
     @property
     def last_failure(self) -> str | None:
         """How the command last failed. Until its first report, this also describes a command that runs but reports nothing."""
-        if self._exit_failure is not None or self._reports.has_reports or self._latest_command is None:
+        if self._exit_failure is not None:
             return self._exit_failure
+        if self._latest_command is None or self._reports.has_reports:
+            return None
         if self._reports.last_ignored is not None:
             return f"the input command has reported no accepted input: {self._reports.last_ignored}"
         return _with_last_output("the input command has reported no accepted input", self._latest_command)

@@ -14,7 +14,7 @@ import attrs
 
 from raftkafka.broker.config.listeners import HostPort
 from raftkafka.cluster.advertising import listening_host
-from raftkafka.cluster.layout import HOST, ClusterError
+from raftkafka.cluster.layout import HOST, ClusterError, NodeLayout
 from raftkafka.cluster.node_files import settings_of, write_settings
 from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.process_table import owner_of
@@ -44,32 +44,56 @@ def add_listeners(cluster: Nodes, instances: int, *, advertised_host: str | None
 
     Raises `ClusterError` if a port that the user has chosen is in use.
     """
-    nodes, host = cluster.layout.nodes, advertised_host or HOST
-    bound_host, count = listening_host(host), instances * len(nodes)
-    if first_port is None:
-        firsts = [nodes[-1].port + 1, *random.SystemRandom().sample(_OTHER_FIRST_PORTS, len(_OTHER_FIRST_PORTS))]
-        first_port = next((each for each in firsts if cluster.ports.take(*range(each, each + count), host=bound_host)), None)
-        if first_port is None:
-            raise ClusterError(f"there are no free ports on {bound_host}.")
-    for port in range(first_port, first_port + count):
-        if not cluster.ports.take(port, host=bound_host):
-            owner = f" by {owner_of(port)}" if owner_of(port) else ""
-            raise ClusterError(f"--port: port {port} is in use{owner}. The run needs the ports {first_port} to {first_port + count - 1}.")
-    numbers = range(1, instances + 1)
-    ports = {(each, node.node_id): first_port + (each - 1) * len(nodes) + index for each in numbers for index, node in enumerate(nodes)}
+    nodes = cluster.layout.nodes
+    host = advertised_host or HOST
+    bound_host = listening_host(host)
+    ports = iter(_take_ports(cluster, instances * len(nodes), bound_host=bound_host, first_port=first_port))
+
+    bootstrap = {}
+    ports_by_node: dict[int, dict[str, int]] = {node.node_id: {} for node in nodes}
+    for instance in range(1, instances + 1):
+        addresses = []
+        for node in nodes:
+            port = next(ports)
+            ports_by_node[node.node_id][listener_of(instance)] = port
+            addresses.append(str(HostPort(host, port)))
+        bootstrap[instance] = ",".join(addresses)
+
     for node in nodes:
-        settings = settings_of(node)
-        own = {listener_of(each): ports[each, node.node_id] for each in numbers}
-        write_settings(
-            node,
-            {
-                "listeners": ",".join([settings["listeners"], *(f"{name}://{HostPort(bound_host, port)}" for name, port in own.items())]),
-                "advertised.listeners": ",".join(
-                    [settings["advertised.listeners"], *(f"{name}://{HostPort(host, port)}" for name, port in own.items())]
-                ),
-                "listener.security.protocol.map": ",".join(f"{name}:PLAINTEXT" for name in ("PLAINTEXT", "CONTROLLER", *own)),
-            },
-        )
-    cluster.tested_listeners = [listener_of(each) for each in numbers]
-    bootstrap = {each: ",".join(str(HostPort(host, ports[each, node.node_id])) for node in nodes) for each in numbers}
+        _add_to_settings(node, ports_by_node[node.node_id], bound_host=bound_host, advertised_host=host)
+    cluster.tested_listeners = [listener_of(instance) for instance in bootstrap]
     return Listeners(bootstrap=bootstrap, bound_host=bound_host)
+
+
+def _take_ports(cluster: Nodes, count: int, *, bound_host: str, first_port: int | None) -> range:
+    """Reserves consecutive ports from `first_port` on, or else wherever they are free. Raises `ClusterError`."""
+    if first_port is not None:
+        ports = range(first_port, first_port + count)
+        for port in ports:
+            if not cluster.ports.take(port, host=bound_host):
+                owner = owner_of(port)
+                user = f" by {owner}" if owner else ""
+                raise ClusterError(f"--port: port {port} is in use{user}. The run needs the ports {ports[0]} to {ports[-1]}.")
+        return ports
+    after_the_nodes = cluster.layout.nodes[-1].port + 1
+    others = random.SystemRandom().sample(_OTHER_FIRST_PORTS, len(_OTHER_FIRST_PORTS))
+    for candidate in (after_the_nodes, *others):
+        ports = range(candidate, candidate + count)
+        if cluster.ports.take(*ports, host=bound_host):
+            return ports
+    raise ClusterError(f"there are no free ports on {bound_host}.")
+
+
+def _add_to_settings(node: NodeLayout, ports: Mapping[str, int], *, bound_host: str, advertised_host: str) -> None:
+    """Adds a listener for each name and port to a node's configuration."""
+    settings = settings_of(node)
+    bound = [settings["listeners"]]
+    advertised = [settings["advertised.listeners"]]
+    for name, port in ports.items():
+        bound.append(f"{name}://{HostPort(bound_host, port)}")
+        advertised.append(f"{name}://{HostPort(advertised_host, port)}")
+    protocols = [f"{name}:PLAINTEXT" for name in ("PLAINTEXT", "CONTROLLER", *ports)]
+    write_settings(
+        node,
+        {"listeners": ",".join(bound), "advertised.listeners": ",".join(advertised), "listener.security.protocol.map": ",".join(protocols)},
+    )

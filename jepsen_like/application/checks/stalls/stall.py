@@ -75,6 +75,7 @@ def stall_of(seen: Observations, wait: Wait, leaderships: Sequence[Leadership]) 
     new = wait.change.new
     if new.at_s > seen.end_s:
         return None
+    # The stall lasts until the client was served or the run ended. It begins no earlier than its instance was back from a kill or a pause.
     end_s = max(wait.begin_s, seen.end_s if wait.served_s is None else wait.served_s)
     begin_s = max(wait.begin_s, _end_of_instance_faults_s(seen, wait.client, before_s=end_s))
     if begin_s > end_s:
@@ -82,6 +83,7 @@ def stall_of(seen: Observations, wait: Wait, leaderships: Sequence[Leadership]) 
     with_leader_s = 0.0
     to_notice_s = 0.0
     for leadership in leaderships:
+        # This is the part of the stall in which this leader could have served the client.
         from_s = max(begin_s, leadership.at_s)
         until_s = min(end_s, leadership.until_s)
         if leadership.epoch >= new.epoch and from_s < until_s:

@@ -17,14 +17,15 @@ from jepsen_like.application.checks.consumers import check_consumers
 from jepsen_like.application.checks.end_to_end import Comparison, compare, has_keys
 from jepsen_like.application.checks.evidence import evidence_of
 from jepsen_like.application.checks.lifecycle import check_processes
-from jepsen_like.application.checks.losses import FinalState, find_losses, has_finished, without_answered_by_output
+from jepsen_like.application.checks.losses import FinalState, dropped_without_faults, find_losses, has_finished, without_answered_by_output
 from jepsen_like.application.checks.members import check_members
 from jepsen_like.application.checks.producers import check_producers, check_replicas
+from jepsen_like.application.checks.sample_doubts import late_outputs, sample_doubts
 from jepsen_like.application.checks.stalls import check_stalls, measure_stalls
 from jepsen_like.application.checks.storms import check_storms
 from jepsen_like.application.client_sections import client_sections
 from jepsen_like.application.coverage import tested_texts, untested_texts
-from jepsen_like.application.diagnosis.causes import Diagnosis, parked_inputs
+from jepsen_like.application.diagnosis.causes import Diagnosis
 from jepsen_like.application.diagnosis.setup_advice import no_output_advice, with_advice
 from jepsen_like.application.findings import Finding, Incident, counted, fault_during, findings_of
 from jepsen_like.application.logs import Logs
@@ -100,7 +101,7 @@ class _Analysis:
             clients=clients,
             faults=evidence.tested,
             tested=list(tested_texts(self._logs, evidence.tested, ending.pipeline, self._comparison)),
-            untested=[*untested_texts(seen, self._logs, evidence.tested, ending.pipeline), *ending.untested],
+            untested=[*untested_texts(seen, self._logs, evidence.tested, self._traces), *ending.untested],
             lags=self._state.lags,
             doubts=self._doubts,
             start_s=seen.start_s,
@@ -142,47 +143,52 @@ class _Analysis:
             if self._ending.setup_problem is None and traces.fed:
                 self._doubts.append(f"No input has reached the output. {no_output_advice(self._seen, self._logs, traces)}")
             return
-        outputs = traces.pipeline.outputs
         diagnosis = Diagnosis(self._seen, self._logs, traces)
+        if self._ending.setup_problem is not None:
+            self._check_sample(self._ending.setup_problem.symptom, traces, comparison, diagnosis)
+            return
+        outputs = traces.pipeline.outputs
         self._check_losses(traces, comparison, diagnosis)
-        if outputs.guarantee.forbids_repeats:
+        self._doubts += sample_doubts(self._seen, traces)
+        # With a late output, every id looks repeated. The doubt about that output then stands in for the findings.
+        if outputs.guarantee.forbids_repeats and not late_outputs(traces):
             self._incidents += diagnosis.repeats(comparison.repeated)
-            self._doubts += _hidden_repeats(traces)
         if outputs.is_ordered:
             self._incidents += diagnosis.disorders(comparison.disorders)
             if not has_keys(traces):
                 self._doubts.append("The order was not checked, because no input has a key. The input command must print `ID key=KEY`.")
 
+    def _check_sample(self, symptom: Symptom, traces: Traces, comparison: Comparison, diagnosis: Diagnosis) -> None:
+        """Adds what the sample proves if the run has stopped because of it. After any other setup problem, the outputs prove nothing."""
+        match symptom:
+            case Symptom.MISSING_OUTPUT if traces.pipeline.outputs.guarantee.forbids_loss:
+                self._incidents += diagnosis.losses(dropped_without_faults(self._seen, self._logs, traces, comparison))
+            case Symptom.REPEATED_OUTPUT:
+                self._incidents += diagnosis.repeats(comparison.repeated)
+            case Symptom.REORDERED_OUTPUT:
+                self._incidents += diagnosis.disorders(comparison.disorders)
+
     def _check_losses(self, traces: Traces, comparison: Comparison, diagnosis: Diagnosis) -> None:
         seen = self._seen
         losses = find_losses(seen, self._logs, traces, comparison, self._state)
-        lost = losses.lost
-        problem = self._ending.setup_problem
-        if problem is not None and problem.symptom is not Symptom.MISSING_OUTPUT:
-            return  # The run has not waited for the missing inputs.
-        if problem is not None:
-            # Without a fault, an input in another topic only shows that the user has not named that output.
-            elsewhere = parked_inputs(seen, self._logs, traces, lost)
-            lost = [record_id for record_id in lost if record_id not in elsewhere]
-        elif losses.doubt is not None:
+        if losses.doubt is not None:
             self._doubts.append(losses.doubt)
-
         if traces.pipeline.outputs.guarantee.forbids_loss:
-            self._incidents += diagnosis.losses(lost)
+            self._incidents += diagnosis.losses(losses.lost)
             return
         # An application may lose inputs under this guarantee, but it must not stop working.
         after_faults = [record_id for record_id in comparison.required if traces.fed[record_id].sent_s > seen.healed_s]
-        if after_faults and set(after_faults) <= set(lost):
+        if after_faults and set(after_faults) <= set(losses.lost):
             self._incidents += diagnosis.stopped_output(after_faults[0])
 
     def _check_verify(self) -> None:
         failure = self._ending.verify_failure
         if not failure:
             return
-        input_topics = {send.partition.topic for send in self._seen.inputs}
-        has_unread_input = any(lag.unfetched and lag.topic in input_topics for lag in self._state.lags)
-        if has_unread_input and not self._state.stuck:
-            text = "The --verify command failed, but the application had not read all of its input. Raise --catch-up."
+        # An application that makes its own records always has some lag, because its input never ends.
+        is_unfinished = bool(self._seen.inputs) and progress.unfinished_count(self._seen, self._logs) > 0
+        if is_unfinished and not self._state.stuck:
+            text = "The --verify command failed, but the application had not finished with its input. Raise --catch-up."
             self._doubts.append(f"{text} {failure}")
         else:
             self._incidents.append(Incident(kind=kinds.VERIFY_FAILED, client=None, fault=None, example=failure))
@@ -234,22 +240,6 @@ class _Analysis:
         self._incidents += transactions.check_aborted_reads(seen, logs)
         self._incidents += check_consumers(seen)
         self._incidents += check_storms(seen)
-
-
-def _hidden_repeats(traces: Traces) -> Iterator[str]:
-    """Yields a doubt for each output whose records list several ids, if the run does not know how often a record mentions one input."""
-    counts = traces.pipeline.expectation.counts
-    unclear = set()
-    for appearances in traces.appearances.values():
-        for appearance in appearances:
-            is_in_list = appearance.position.rank > 0
-            if is_in_list and appearance.occurrences > 1 and counts[appearance.output].occurrences is None:
-                unclear.add(appearance.output)
-    for output in sorted(unclear):
-        yield (
-            f"The records of {output} list several ids, some of them more than once, so the run cannot tell whether those are repeats. "
-            "Use an output command that prints one line for each processed input."
-        )
 
 
 def _counts_of(findings: Sequence[Finding]) -> str:

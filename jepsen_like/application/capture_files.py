@@ -44,6 +44,7 @@ class LiveCaptures:
 
     def __init__(self, directory: Path, instances: Mapping[str, int], *, kept_topics: Collection[str]) -> None:
         self._directory = directory
+        self._instances = instances
         self._kept_topics = kept_topics
         self._reader = CaptureReader(instances)
         self._read_bytes: dict[Broker, int] = {}
@@ -66,6 +67,12 @@ class LiveCaptures:
             for send in seen.inputs[known_input_count:]:
                 send.batch = bytes(send.batch)
             yield self._reader.observations()
+
+    def forget(self) -> None:
+        """Drops what was read so far."""
+        with self._lock:
+            self._reader = CaptureReader(self._instances)
+            self._read_bytes.clear()
 
     def _rest_of(self, broker: Broker, path: Path) -> bytes:
         with path.open("rb") as file:

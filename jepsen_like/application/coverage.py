@@ -10,7 +10,7 @@ from jepsen_like.application.checks.end_to_end import Comparison
 from jepsen_like.application.findings import counted
 from jepsen_like.application.logs import Logs, Outcome
 from jepsen_like.application.observations import End, FaultSpan, Observations, Process
-from jepsen_like.application.pipeline import Pipeline
+from jepsen_like.application.pipeline import Pipeline, Traces
 from raftkafka.base.errors import RETRIABLE, ErrorCode
 
 _FINAL_ERROR = "--faults 'inject-error all api=Produce error=UNKNOWN_SERVER_ERROR times=1' --time 12 --allow application-crashed"
@@ -33,21 +33,32 @@ def tested_texts(logs: Logs, tested: _Tested, pipeline: Pipeline | None, compari
         yield "An aborted transaction."
 
 
-def untested_texts(seen: Observations, logs: Logs, tested: _Tested, pipeline: Pipeline | None) -> Iterator[str]:
+def untested_texts(seen: Observations, logs: Logs, tested: _Tested, traces: Traces | None) -> Iterator[str]:
     """Yields a sentence for each thing that the run has not tested."""
     if not seen.faults:
         yield "Any fault, because none was injected."
     yield from _missed_faults(seen, tested)
     yield from _idle_clients(seen, tested)
-    if pipeline is None and seen.deliveries:
+    if traces is not None:
+        yield from _unchecked_outputs(traces)
+    elif seen.deliveries:
         yield "Whether the fetched records were processed. That needs --input-topic, and --output-topic or --output-command."
-    if pipeline is not None:
-        expectation = pipeline.expectation
-        for name in pipeline.outputs.names:
-            if name not in (*expectation.required, *expectation.alternatives):
-                yield f"Losses in {name}, because only some of the inputs reach it, and they all reach another output too."
     if seen.faults:
         yield from _missing_faults(seen, logs)
+
+
+def _unchecked_outputs(traces: Traces) -> Iterator[str]:
+    expectation = traces.pipeline.expectation
+    reached: set[str] = set()
+    for appearances in traces.appearances.values():
+        reached.update(appearance.output for appearance in appearances)
+    for name, count in expectation.counts.items():
+        if name not in reached:
+            yield f"Writing to {name}, because no input went there. Add inputs that do, as further lines of --input-file."
+        elif name not in (*expectation.required, *expectation.alternatives):
+            yield f"Losses in {name}, because only some of the inputs reach it, and they all reach another output too."
+        elif count.varies is not None:
+            yield f"The loss of some of an input's records in {name}, because an id appears {count.varies} there. Declare --output-count."
 
 
 def _missed_faults(seen: Observations, tested: _Tested) -> Iterator[str]:

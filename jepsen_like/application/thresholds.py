@@ -1,7 +1,8 @@
 """Every duration and threshold that can change a verdict, each with its reason.
 
-A value that only affects how fast a run polls, or how a report looks, stays beside its use. What depends on the application is measured
-instead: see `measuring.measurements`.
+What depends on the application is measured instead: see `measuring.measurements`. The lengths of the default faults and the pace of the
+input are in `faults/` and `running/pacer`, because they decide what a run does and not how it is judged. A value that only affects how fast
+a run polls, or how a report looks, stays beside its use too.
 """
 
 # The input
@@ -135,6 +136,10 @@ SAMPLE_TIMEOUT_S = 10.0
 """The sample from which the run derives its expectation has the inputs of `SAMPLE_S`. At a low rate, it waits for enough of them."""
 FURTHER_RECORDS_S = 2.5
 """A record that comes more than this long after the input's previous one is not measured. The user must then declare the count."""
+OTHER_OUTPUTS_S = 15.0
+"""How much later than the first output another one may get the sample. If it gets most ids even later, the run ends as unknown."""
+UNEXPECTED_SHARE = 0.2
+"""The sample has misled the run if more than this share of all ids appear in a way that it did not show. Faults affect far fewer."""
 ONE_COMMIT_SUFFICES_S = 10.0
 """A first commit that takes longer than this comes from a timer, and not from a rebalance, so it alone shows the commit interval."""
 RATE_WINDOW_S = 3.0
@@ -165,6 +170,8 @@ TAKEOVER_S = 30.0
 """The longest wait for a successor's commit. A longer pause would reach the transaction timeout, which aborts the zombie's work."""
 SUCCESSOR_WORK_S = 1.5
 """The least time that a successor gets for the records that it has fetched, before the zombie resumes."""
+RECURRING_EXPOSURES = 5
+"""If this many commits came before the acknowledgement of an output, the application does that regularly, and a kill must hit it."""
 WORKING_BEFORE_S = 10.0
 """A client that moved no record for this long before a fault was idle. The measured send interval is added to it."""
 SLOWER_S = 0.02

@@ -11,11 +11,11 @@ import click
 from raftkafka.cli.input_options import INPUTS
 
 if TYPE_CHECKING:
-    from jepsen_like.application.outputs.settings import Outputs
+    from jepsen_like.application.outputs.settings import Outputs, Range
 
 MAX_COUNT = 1_000
 _OUTPUTS = ("output_topic", "output_command")
-_COUNT = re.compile(r"((?P<topic>.+)=)?(?P<count>[0-9]{1,9})")
+_COUNT = re.compile(r"((?P<topic>.+)=)?(?P<least>[0-9]{1,9})(-(?P<most>[0-9]{1,9}))?")
 
 OUTPUT_NEEDS = {
     **dict.fromkeys(_OUTPUTS, INPUTS),
@@ -42,7 +42,8 @@ OUTPUT_OPTIONS = (
         "--output-count",
         metavar="[TOPIC=]COUNT",
         multiple=True,
-        help="The number of records that each input leads to, in every output or in one topic. By default, the run measures it.",
+        help="The number of records that each input leads to, such as 2 or 1-3, in every output or in one topic. "
+        "By default, the run measures it.",
     ),
     click.option(
         "--guarantee",
@@ -77,15 +78,18 @@ def outputs_of(values: Mapping[str, Any]) -> Outputs | None:
     return attrs.evolve(outputs, counts=_counts(values["output_count"], outputs))
 
 
-def _counts(texts: Sequence[str], outputs: Outputs) -> dict[str, int]:
+def _counts(texts: Sequence[str], outputs: Outputs) -> dict[str, Range]:
     """Returns the declared count of each output. A count without a topic applies to every output that has none of its own."""
-    declared: dict[str | None, int] = {}
+    from jepsen_like.application.outputs.settings import Range
+
+    declared: dict[str | None, Range] = {}
     for text in texts:
         match = _COUNT.fullmatch(text.strip())
-        if match is None or not 1 <= int(match["count"]) <= MAX_COUNT:
-            raise click.UsageError(f"--output-count: {text[:200]!r} is not valid. Write a number from 1 to {MAX_COUNT}, or TOPIC=NUMBER.")
+        count = Range(int(match["least"]), int(match["most"] or match["least"])) if match else Range(0, 0)
+        if match is None or not 1 <= count.least <= count.most <= MAX_COUNT:
+            forms = f"Write a number from 1 to {MAX_COUNT} or a range such as 1-3, optionally after TOPIC=."
+            raise click.UsageError(f"--output-count: {text[:200]!r} is not valid. {forms}")
         topic = match["topic"]
-        count = int(match["count"])
         if topic is not None and topic not in outputs.topics:
             raise click.UsageError(f"--output-count: {topic[:200]!r} is not one of the topics of --output-topic.")
         if declared.setdefault(topic, count) != count:

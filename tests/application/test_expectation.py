@@ -10,10 +10,11 @@ from jepsen_like.application.measuring.measurements import Measurements
 from jepsen_like.application.measuring.setup_problems import SetupProblem, Symptom
 from jepsen_like.application.observations import End, Partition, Process
 from jepsen_like.application.outputs.expectation import expectation_of
-from jepsen_like.application.outputs.settings import Match
+from jepsen_like.application.outputs.settings import Guarantee, Match, Range
 from jepsen_like.application.pipeline import Traces
 from jepsen_like.application.verdict import Criteria, Ending, Result
-from tests.application.build import Run
+from raftkafka.base.errors import ErrorCode
+from tests.application.build import Run, working
 from tests.application.pipelines import IDS, ONCE, A, B, C, D, causes, fetched_four, pipeline_of, verdict, write
 
 AUDIT = Partition("audit", 0)
@@ -73,13 +74,72 @@ def test_count_that_varies_without_faults_is_not_required(run: Run) -> None:
     write(run, 21, *IDS, label="first")
     write(run, 22, A, B, label="second")
     write(run, 23, A, label="third")
-    assert causes(verdict(run, sample=[A, B])) == {}
+    found = verdict(run, sample=[A, B])
+    assert causes(found) == {}
+    assert any("an id appears 2 to 3 times" in text for text in found.untested)
+
+
+def test_declared_range_allows_different_records_but_no_equal_ones(run: Run) -> None:
+    write(run, 21, *IDS, label="first")
+    write(run, 22, A, label="second")
+    declared = {"sample": [A, B], "counts": {"invoices": Range(1, 3)}}
+    assert verdict(run, ONCE, **declared).result is Result.PASSED
+    write(run, 23, D, label="first")
+    assert causes(verdict(run, ONCE, **declared)) == {"input-repeated retry": 1}
+
+
+@pytest.mark.parametrize("guarantee", [Guarantee.AT_LEAST_ONCE, ONCE])
+def test_output_that_most_ids_reach_after_the_sample_is_not_taken_for_dead_letters(run: Run, guarantee: Guarantee) -> None:
+    write(run, 21, *IDS)
+    write(run, 31, C, D, partition=AUDIT)
+    found = verdict(run, guarantee, topics=BOTH, sample=[A, B])
+    assert (found.result, "--output-match" in found.reason) == (Result.UNKNOWN, True)
+
+
+def test_second_record_that_came_too_late_for_the_sample_is_noticed(run: Run) -> None:
+    run.seen.healed_s = 15
+    write(run, 21, *IDS, label="reserved")
+    write(run, 31, C, D, label="billed")
+    found = verdict(run, sample=[A, B], fed={C: 16, D: 17})
+    assert (found.result, "--output-count" in found.reason) == (Result.UNKNOWN, True)
+
+
+def test_output_that_no_input_reached_is_not_tested(run: Run) -> None:
+    write(run, 21, *IDS)
+    assert any("Writing to audit" in text for text in verdict(run, topics=BOTH, sample=[A]).untested)
+
+
+def test_input_that_waits_in_a_retry_topic_is_lost_only_once_it_is_committed_there(run: Run) -> None:
+    retry = Partition("orders-retry", 0)
+    run.seen.healed_s = 15
+    write(run, 21, A, B, C)
+    write(run, 21.5, D, partition=retry)
+    run.seen.lookups.append(attrs.evolve(run.seen.lookups[0], partition=retry, group="retries"))
+    found = verdict(run)
+    assert (found.result, "application's own topics" in found.reason) == (Result.UNKNOWN, True)
+    run.seen.commits.append(attrs.evolve(run.seen.commits[0], partition=retry, group="retries", offset=1))
+    assert verdict(run).result is Result.FAILED
+
+
+def test_interrupted_run_calls_nothing_lost(run: Run) -> None:
+    write(run, 21, A, B)
+    found = run.verdict(Ending(pipeline=pipeline_of(run), doubts=["The run was interrupted."]))
+    assert (found.result, "The output lacks 2 input records" in found.doubts[0]) == (Result.UNKNOWN, True)
+
+
+def test_process_that_gives_up_in_an_outage_takes_its_queue_with_it() -> None:
+    run = working()
+    run.send(21, "d", error=ErrorCode.NOT_ENOUGH_REPLICAS, stored=False)
+    run.seen.processes += [Process(instance=1, at_s=0, until_s=40, end=End.EXITED, exit_code=1), Process(instance=1, at_s=41)]
+    assert "rejected-records-dropped" in run.found()
+    run.seen.processes[0].may_fail = True
+    assert run.found() == {}
 
 
 def test_equal_records_are_repeats_unless_the_user_declares_them(run: Run) -> None:
     write(run, 21, *IDS, *IDS)
     assert causes(verdict(run, ONCE, sample=[A, B])) == {"input-repeated retry": 4}
-    assert causes(verdict(run, ONCE, sample=[A, B], counts={"invoices": 2})) == {}
+    assert causes(verdict(run, ONCE, sample=[A, B], counts={"invoices": Range(2, 2)})) == {}
 
 
 def test_different_records_are_repeats_if_two_instances_have_read_the_same_input(run: Run) -> None:
@@ -87,8 +147,8 @@ def test_different_records_are_repeats_if_two_instances_have_read_the_same_input
     write(run, 22, *IDS, label="second")
     pipeline = pipeline_of(run, ONCE)
     sample = list(Traces(run.seen, Logs(run.seen), pipeline).appearances.values())
-    assert expectation_of(pipeline.outputs, sample).counts["invoices"].records == 2
-    assert expectation_of(pipeline.outputs, sample, was_fetched_twice=True).counts["invoices"].records == 1
+    assert expectation_of(pipeline.outputs, sample).counts["invoices"].records == Range(2, 2)
+    assert expectation_of(pipeline.outputs, sample, was_fetched_twice=True).counts["invoices"].records == Range(1, 1)
 
 
 def test_id_that_one_record_lists_twice_is_repeated(run: Run) -> None:

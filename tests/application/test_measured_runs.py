@@ -37,7 +37,9 @@ producer = Producer({**servers, "enable.idempotence": True})
 while not stopping.is_set():
     for record in consumer.consume(100, 0.1):
         order = json.loads(record.value())["id"]
-        if int(order) % 5:
+        if "REJECT_TO" in os.environ:
+            producer.produce(os.environ["REJECT_TO"], record.value())
+        elif int(order) % 5:
             published.append((time.time() + float(sys.argv[1]), order))
         else:
             producer.produce("declined", f"checked {order}")
@@ -45,7 +47,12 @@ while not stopping.is_set():
     producer.flush()
 consumer.close()
 """
-READ = "import os, urllib.request as r; print(r.build_opener(r.ProxyHandler({})).open('http://127.0.0.1:' + os.environ['RAFTKAFKA_PORT']).read().decode())"
+READ = """
+import http.client, os
+connection = http.client.HTTPConnection("127.0.0.1", int(os.environ["RAFTKAFKA_PORT"]))
+connection.request("GET", "/")
+print(connection.getresponse().read().decode())
+"""
 
 
 def run_service(directory: Path, *arguments: str, delay_s: float = 0):
@@ -68,6 +75,12 @@ def test_late_output_behind_an_api_and_a_branch_with_two_records_pass(tmp_path: 
     accepted = [json.loads(line) for line in copy.read_text().splitlines()]
     assert f"{len(accepted):,} input records: 0 missing and 0 repeated" in " ".join(report["tested"])
     assert json.loads(accepted[0]["value"]) == {"id": accepted[0]["id"], "key": accepted[0]["key"]}
+
+
+def test_service_that_rejects_every_input_is_a_setup_problem(tmp_path: Path) -> None:
+    done = run_service(tmp_path, "--output-topic", "orders.DLT", "--output-match", "any", "--env", "REJECT_TO=orders.DLT")
+    assert done.returncode == 3, done.stdout + done.stderr
+    assert "every input went to orders.DLT" in report_of(tmp_path)["reason"]
 
 
 def test_output_topic_that_was_not_named_is_a_setup_problem(tmp_path: Path) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from types import SimpleNamespace
 
 import pytest
 
@@ -111,10 +112,24 @@ def test_drain_ends_if_the_backlog_consists_of_dropped_inputs() -> None:
     assert not meter.is_draining
 
 
+def test_file_lasts_three_times_as_long_as_the_faults_were_expected_to(monkeypatch: pytest.MonkeyPatch) -> None:
+    now_s = 0.0
+    monkeypatch.setattr("jepsen_like.application.running.pacer.time", SimpleNamespace(time=lambda: now_s))
+    pace = Pace()
+    pacer = Pacer(pace, Input(topic="orders", records=[InputRecord(f"order-{number}") for number in range(1000)]), faults_s=100)
+    pacer.begin_faults(usual_delay_s=0, faults_s=100)
+    fed = 0.0
+    while now_s < 300:
+        pacer.adjust(Progress(now_s, accepted=int(fed), done=int(fed)))
+        fed += pace.records_per_s
+        now_s += 1
+    assert fed < pace.limit - 10
+
+
 def test_file_is_never_used_up_while_faults_are_repeated() -> None:
     source = Input(topic="orders", records=[InputRecord(f"order-{number}") for number in range(1000)], records_per_s=100)
     pace = Pace()
     pacer = Pacer(pace, source, faults_s=100)
-    pacer.begin_faults(usual_delay_s=0)
+    pacer.begin_faults(usual_delay_s=0, faults_s=100)
     pacer.adjust(Progress(0, accepted=870, done=870))
     assert (pace.records_per_s, pace.limit) == (2, 900)

@@ -42,12 +42,19 @@ def consumer() -> Run:
 def test_first_faults_hit_the_leader_of_a_weak_producer_on_every_seed() -> None:
     run = Run()
     run.send(1, "a", acks=1)
+    run.seen.measured = Measurements(send_interval_s=0.3)
     for seed in range(5):
         trials = BrokerPlan(run.seen, seed=seed).first_trials()
         slow, rejected, _, dropped, crash = faults_of(trials)
         assert (slow.kind, rejected.requests.error, rejected.requests.client) == ("delay-responses", "NOT_ENOUGH_REPLICAS", "app")
         assert (dropped.kind, crash.kind, crash.target) == ("drop-response", "kill-with-lag", "leader:orders:0")
         assert all(trial.is_essential for trial in trials)
+
+
+def test_producer_that_was_silent_without_faults_needs_no_fault_to_land() -> None:
+    run = consumer()
+    run.send(50, "a dead letter")
+    assert not any(trial.is_essential for trial in BrokerPlan(run.seen, seed=1).first_trials())
 
 
 def test_faults_of_requests_last_until_a_rare_producer_sends() -> None:

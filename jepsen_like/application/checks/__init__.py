@@ -3,6 +3,7 @@
 - `effects`: which clients a fault has hit. `evidence`: whether the run has tested anything.
 - `progress`: whether every client works again after the faults.
 - `end_to_end`: whether the output has each input. `losses` decides which of the missing inputs are lost.
+- `sample_doubts`: whether the measured expectation was wrong.
 - `exposures`: the moments at which a crash could lose an input.
 - `producers`, `retries`, `transactions`, `consumers`, `members`, `stalls` and `storms`: the mistakes that requests reveal.
 - `lifecycle`: how the application's processes ended.

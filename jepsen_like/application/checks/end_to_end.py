@@ -105,7 +105,8 @@ def is_accepted(traces: Traces, record_id: str) -> bool:
 def start_offsets_of(seen: Observations) -> dict[Partition, int]:
     """Returns the offset at which the application began to read each partition.
 
-    With auto.offset.reset=latest, that is an offset that it got from ListOffsets, and did not reach by fetching.
+    With auto.offset.reset=latest, a consumer gets an offset from ListOffsets, and jumps there. A consumer also calls ListOffsets to learn
+    its lag, so an offset counts as a jump only if the consumer then fetched from it, without having fetched the records just before it.
     """
     first_fault_s = seen.faults[0].at_s if seen.faults else math.inf
     listed = {(lookup.partition, lookup.offset) for lookup in seen.lookups if lookup.group is None}

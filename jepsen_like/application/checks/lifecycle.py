@@ -33,11 +33,11 @@ def check_processes(seen: Observations) -> Iterator[Incident]:
     for process in seen.processes:
         if process.end is End.STOPPED:
             yield from _check_shutdown(seen, process)
-        elif process.end is End.EXITED and not is_fenced_zombie(seen, process):
-            if not process.exit_code:
-                yield from _check_successful_exit(seen, process)
-            elif not process.may_fail:
+        elif process.end is End.EXITED and not process.may_fail and not is_fenced_zombie(seen, process):
+            if process.exit_code:
                 yield from _check_crash(seen, process, process.exit_code)
+            else:
+                yield from _check_successful_exit(seen, process)
 
 
 def has_just_resumed(process: Process) -> bool:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 import attrs
 
@@ -13,8 +13,11 @@ from jepsen_like.application.checks.progress import Backlog, GroupLag
 from jepsen_like.application.findings import counted
 from jepsen_like.application.logs import Logs
 from jepsen_like.application.observations import End, Observations, Partition, Process
+from jepsen_like.application.outputs.topics import SentRecord, TopicReader
 from jepsen_like.application.pipeline import Traces
 from jepsen_like.application.thresholds import MIN_OUTPUT_PATIENCE_S, OUTPUT_DELAY_FACTOR
+
+_MORE_TIME = "Lower --input-rate, or raise --catch-up."
 
 
 @attrs.frozen(kw_only=True)
@@ -42,36 +45,55 @@ class FinalState:
 
 
 def find_losses(seen: Observations, logs: Logs, traces: Traces, comparison: Comparison, state: FinalState) -> Losses:
-    """Returns the missing inputs that the application would not have written with more time either."""
+    """Returns the missing inputs that the application would not have written with more time either.
+
+    An input is lost if the application has had its chance. The less the run knows about that, the fewer inputs count as lost.
+    """
     missing = comparison.missing
-    patience_s = overdue_after_s(seen)
-    committed = _committed(logs, traces, missing, before_s=seen.end_s - patience_s)
-
-    if seen.gaps or _has_work_in_later_stage(seen, state):
-        lost: Sequence[str] = []
-        reason = "the application had not finished the later steps of its work, or the brokers did not record them."
-    elif state.is_cut_short or seen.healed_s == math.inf:
-        lost = committed
-        reason = "the run did not get to its normal end."
-    elif has_finished(seen):
-        lost = _committed(logs, traces, missing, before_s=math.inf)
+    # The run has not waited, so any input may be on its way.
+    if state.is_cut_short:
+        return _losses(missing, lost=[], reason="the run did not get to its normal end.")
+    # The application will do nothing more.
+    if has_finished(seen):
         reason = f"the application exited at {seen.when(seen.end_s)}. Let it work until it gets SIGTERM."
-    elif state.stuck or any(process.end is End.EXITED for process in _last_processes(seen)):
+        return _losses(missing, lost=_committed(logs, traces, missing, before_s=math.inf), reason=reason)
+    if state.stuck or any(process.end is End.EXITED for process in _last_processes(seen)):
         return Losses(lost=missing)
-    elif seen.output_grew_s > seen.end_s - patience_s:
-        lost = []
-        reason = "the output was still growing when --catch-up was over. Lower --input-rate, or raise --catch-up."
-    elif state.is_catching_up:
-        lost = committed
-        reason = "the application was still catching up. Lower --input-rate, or raise --catch-up."
-    else:
-        pending = _pending_at_rest(logs, traces, comparison)
-        lost = [record_id for record_id in missing if record_id not in pending]
-        reason = "the application had not committed them, so a restart would process them. Let it write its output sooner, or on SIGTERM."
+    # The application is still at work, so an input is lost only if the application has finished with it.
+    overdue_s = seen.end_s - overdue_after_s(seen)
+    if seen.output_grew_s > overdue_s:
+        return _losses(missing, lost=[], reason=f"the output was still growing when --catch-up was over. {_MORE_TIME}")
+    if waiting := _waiting_in_own_topics(seen, logs, traces, missing):
+        lost = [record_id for record_id in _committed(logs, traces, missing, before_s=overdue_s) if record_id not in waiting]
+        return _losses(missing, lost=lost, reason=f"they are waiting in one of the application's own topics. {_MORE_TIME}")
+    if state.is_catching_up:
+        lost = _committed(logs, traces, missing, before_s=overdue_s)
+        return _losses(missing, lost=lost, reason=f"the application was still catching up. {_MORE_TIME}")
+    # The application is idle, but it may hold a batch that is not full yet.
+    pending = _pending_at_rest(logs, traces, comparison)
+    reason = "the application had not committed them, so a restart would process them. Let it write its output sooner, or on SIGTERM."
+    return _losses(missing, lost=[record_id for record_id in missing if record_id not in pending], reason=reason)
 
-    undecided_count = len(missing) - len(lost)
-    doubt = f"The output lacks {counted(undecided_count, 'input record')}, but {reason}" if undecided_count else None
-    return Losses(lost=lost, doubt=doubt)
+
+def dropped_without_faults(seen: Observations, logs: Logs, traces: Traces, comparison: Comparison) -> list[str]:
+    """Returns the inputs of a sample that the application has committed without a trace.
+
+    An input that it has written to another topic may only show that the user has not named that output.
+    """
+    committed = _committed(logs, traces, comparison.missing, before_s=seen.end_s - overdue_after_s(seen))
+    elsewhere = in_other_topics(seen, logs, traces, committed)
+    return [record_id for record_id in committed if record_id not in elsewhere and record_id not in traces.appearances]
+
+
+def in_other_topics(seen: Observations, logs: Logs, traces: Traces, ids: Collection[str]) -> dict[str, list[SentRecord]]:
+    """Returns the records with these ids that the application has stored in topics other than the named outputs."""
+    if not ids:
+        return {}
+    other_topics = {send.partition.topic for send in seen.sends}.difference(traces.pipeline.outputs.topics)
+    reader = TopicReader(traces.finder, other_topics)
+    reader.update(seen.sends)
+    found = {record_id: reader.stored(record_id, logs) for record_id in ids}
+    return {record_id: records for record_id, records in found.items() if records}
 
 
 def overdue_after_s(seen: Observations) -> float:
@@ -108,11 +130,25 @@ def _last_processes(seen: Observations) -> list[Process]:
     return list({process.instance: process for process in seen.processes}.values())
 
 
-def _has_work_in_later_stage(seen: Observations, state: FinalState) -> bool:
-    """Whether the application is busy with a topic that it writes itself, so that even a committed input may be on its way."""
-    written = {send.partition.topic for send in seen.sends}
-    has_lag = any(lag.uncommitted and lag.topic in written for lag in state.lags)
-    return has_lag and state.is_catching_up and not state.stuck
+def _losses(missing: Sequence[str], *, lost: Sequence[str], reason: str) -> Losses:
+    """Returns the lost inputs, together with the reason why the run cannot tell about the other missing ones."""
+    undecided_count = len(missing) - len(lost)
+    return Losses(
+        lost=lost, doubt=f"The output lacks {counted(undecided_count, 'input record')}, but {reason}" if undecided_count else None
+    )
+
+
+def _waiting_in_own_topics(seen: Observations, logs: Logs, traces: Traces, ids: Sequence[str]) -> set[str]:
+    """Returns the inputs that are uncommitted in a topic which the application writes and a group of it reads, such as one for retries."""
+    read_by_groups = {lookup.partition for lookup in seen.lookups if lookup.group}
+    offsets = committed_offsets(logs, before_s=math.inf)
+    waiting = set()
+    for record_id, records in in_other_topics(seen, logs, traces, ids).items():
+        for record in records:
+            partition = record.send.partition
+            if partition in read_by_groups and record.offset >= offsets.get(partition, 0):
+                waiting.add(record_id)
+    return waiting
 
 
 def _committed(logs: Logs, traces: Traces, ids: Sequence[str], *, before_s: float) -> list[str]:

@@ -109,8 +109,11 @@ def _failed_records(seen: Observations, logs: Logs, except_topics: Collection[st
 
 
 def _could_retry_until_s(process: Process, sends: Sequence[Send]) -> float:
-    """Returns the time before which the producer had the chance to retry. A process that is killed takes its queue with it."""
-    if process.end is not End.KILLED:
+    """Returns the time before which the producer had the chance to retry.
+
+    A process that is killed takes its queue with it, and so does one that gives up in a long outage.
+    """
+    if process.end is not End.KILLED and not process.may_fail:
         return process.until_s
     latest_s = process.until_s - thresholds.RETRY_S
     success_times = [send.at_s for send in sends if send.is_acknowledged and send.at_s < latest_s]

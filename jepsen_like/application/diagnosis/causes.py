@@ -48,7 +48,7 @@ class Diagnosis:
         self._histories = Histories(seen, logs, traces)
 
     def losses(self, ids: Sequence[str]) -> Iterator[Incident]:
-        parked = parked_inputs(self._seen, self._logs, self._traces, ids)
+        parked = _parked_inputs(self._seen, self._logs, self._traces, ids)
         cases = []
         for record_id in ids:
             history = self._histories.of(record_id)
@@ -56,14 +56,14 @@ class Diagnosis:
                 cause = self._cause(kinds.PARKED, send.at_s)
                 cases.append(_Case(history=history, cause=cause, symptom=f"is only in {send.partition}"))
             else:
-                cases.append(_Case(history=history, cause=self._why_lost(history), symptom=self._shortfall(record_id)))
+                cases.append(_Case(history=history, cause=self._why_lost(history), symptom=self._loss_text(record_id)))
         return self._incidents(cases)
 
     def repeats(self, ids: Sequence[str]) -> Iterator[Incident]:
         cases = []
         for record_id in ids:
             history = self._histories.of(record_id)
-            cases.append(_Case(history=history, cause=self._why_repeated(history), symptom=self._excess(record_id)))
+            cases.append(_Case(history=history, cause=self._why_repeated(history), symptom=self._repeat_text(record_id)))
         return self._incidents(cases)
 
     def disorders(self, disorders: Sequence[Disorder]) -> Iterator[Incident]:
@@ -148,7 +148,8 @@ class Diagnosis:
         end_times = [process.until_s for process in processes if after_s < process.until_s < self._seen.end_s]
         return fault_during(self._seen.faults, min(end_times), min(end_times)) if end_times else None
 
-    def _shortfall(self, record_id: str) -> str:
+    def _loss_text(self, record_id: str) -> str:
+        """Returns what the output lacks of an id, as the rest of a sentence that begins with the id."""
         if record_id not in self._traces.appearances:
             return "is not in the output"
         return f"has only {self._records_of(record_id)}, but without faults {self._traces.pipeline.expectation}"
@@ -197,7 +198,8 @@ class Diagnosis:
                     return paused_s
         return None
 
-    def _excess(self, record_id: str) -> str:
+    def _repeat_text(self, record_id: str) -> str:
+        """Returns how an id is repeated, as the rest of a sentence that begins with the id."""
         appearances = self._traces.appearances[record_id]
         counts = self._traces.pipeline.expectation.counts
         for appearance in appearances:
@@ -230,7 +232,7 @@ class Diagnosis:
                 )
 
 
-def parked_inputs(seen: Observations, logs: Logs, traces: Traces, ids: Sequence[str]) -> dict[str, Send]:
+def _parked_inputs(seen: Observations, logs: Logs, traces: Traces, ids: Sequence[str]) -> dict[str, Send]:
     """Finds these ids in a topic that is not a named output and that no client reads, such as one for dead letters.
 
     A topic that has most of the inputs, such as an audit log or a changelog, says nothing about where a particular one went.

@@ -3,19 +3,24 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping, Sequence
 
 import attrs
 
 from jepsen_like.application.activity import moved_times
 from jepsen_like.application.checks.evidence import why_no_records
+from jepsen_like.application.checks.losses import in_other_topics
 from jepsen_like.application.logs import Logs
 from jepsen_like.application.measuring.setup_problems import SetupProblem, Symptom
 from jepsen_like.application.observations import Observations
-from jepsen_like.application.outputs.topics import TopicReader
+from jepsen_like.application.outputs.topics import SentRecord
 from jepsen_like.application.pipeline import Traces
 
 _BOOTSTRAP_ADVICE = (
     "The application must connect to KAFKA_BOOTSTRAP_SERVERS. If it reads another variable, set that with --env 'NAME={bootstrap}'."
+)
+_FORMAT_ADVICE = (
+    "The application seems to reject the input's format. Change it with --input-template and --input-header, or use --input-command."
 )
 _ADVICE_BY_LOG_PATTERN = {
     r"address already in use|EADDRINUSE|port \S+ (was |is )?already (in use|bound|allocated)|port is already allocated|BindException": (
@@ -29,9 +34,7 @@ _ADVICE_BY_LOG_PATTERN = {
     r"UNKNOWN_TOPIC_OR_PART|MissingSourceTopic|unknown topic|topic \S+ (does not exist|not found|is not present)": (
         "A topic is missing. Create it with --topics NAME."
     ),
-    r"deseriali[sz]|unknown magic byte|DecodeError|InvalidProtocolBuffer|JsonParse|KeyError|unmarshal": (
-        "The application seems to reject the input's format. Change it with --input-template and --input-header, or use --input-command."
-    ),
+    r"deseriali[sz]|unknown magic byte|DecodeError|InvalidProtocolBuffer|JsonParse|KeyError|unmarshal": _FORMAT_ADVICE,
     r"connection refused|ECONNREFUSED": "The application may need another service, such as a database. Start that with --setup.",
 }
 """The first pattern that matches applies, so the more specific ones come first."""
@@ -39,10 +42,12 @@ _ADVICE_BY_LOG_PATTERN = {
 _ADVICE_BY_SYMPTOM = {
     Symptom.STALE_OUTPUT: "An old result could hide a loss, so delete the old results with --setup.",
     Symptom.NO_INPUT: "An input command must read ids from its standard input, and print each id once its input was accepted.",
-    Symptom.REPEATED_OUTPUT: (
-        "If each input leads to several records by design, declare that with --output-count. If their number varies, use an output "
-        "command that prints one line for each processed input."
+    Symptom.REPEATED_OUTPUT: "If each input leads to several records by design, declare that with --output-count.",
+    Symptom.VARYING_OUTPUT: (
+        "If that is by design, declare the range with --output-count, such as 1-3, or use an output command that prints one line for "
+        "each processed input."
     ),
+    Symptom.ONLY_DEAD_LETTERS: _FORMAT_ADVICE,
     Symptom.REORDERED_OUTPUT: "If the application does not keep the order of each key by design, leave out --ordered.",
 }
 
@@ -70,7 +75,7 @@ def no_output_advice(seen: Observations, logs: Logs, traces: Traces, *, log: str
     outputs = traces.pipeline.outputs
     if advice := _wrong_input_topic(seen):
         return advice
-    if others := _other_topics_with(seen, logs, traces, set(traces.fed)):
+    if others := _topics_of(in_other_topics(seen, logs, traces, traces.fed)):
         return f"The ids are in: {', '.join(others)}. Name the right one with --output-topic."
     written = sorted({send.partition.topic for send in seen.sends})
     if outputs.topics and set(outputs.topics).isdisjoint(written):
@@ -90,7 +95,7 @@ def _missing_output_advice(seen: Observations, logs: Logs, traces: Traces) -> st
     missing = {record_id for record_id in traces.fed if not expectation.is_met_by(traces.appearances.get(record_id, ()))}
     if missing <= traces.appearances.keys():
         return f"They have fewer records than declared, which is that {expectation}. Check --output-match and --output-count."
-    if others := _other_topics_with(seen, logs, traces, missing):
+    if others := _topics_of(in_other_topics(seen, logs, traces, missing)):
         return f"They are in: {', '.join(others)}. If that is by design, add --output-topic {others[0]}."
     return "If the application drops some inputs by design, feed only inputs that it keeps. If their output comes late, raise --catch-up."
 
@@ -104,14 +109,11 @@ def _wrong_input_topic(seen: Observations) -> str | None:
     return f"The application never read topic {' or '.join(sorted(fed_topics))}. Check --input-topic.{others}"
 
 
-def _other_topics_with(seen: Observations, logs: Logs, traces: Traces, ids: set[str]) -> list[str]:
-    """Returns the topics, other than the named outputs, to which the application has written any of these ids."""
-    reader = TopicReader(traces.finder)
-    reader.update(seen.sends)
+def _topics_of(records_by_id: Mapping[str, Sequence[SentRecord]]) -> list[str]:
     topics: set[str] = set()
-    for record_id in ids:
-        topics.update(record.send.partition.topic for record in reader.stored(record_id, logs))
-    return sorted(topics.difference(traces.pipeline.outputs.topics))
+    for records in records_by_id.values():
+        topics.update(record.send.partition.topic for record in records)
+    return sorted(topics)
 
 
 def _advice_from_log(log: str) -> str:

@@ -164,18 +164,18 @@ class Aim:
         if flow is None:
             return False
         began_s = time.time()
-        checked_count = 0
+        number = self._instance.number
+        searched_commit_count = 0
 
         def is_exposed(seen: Observations) -> bool:
-            nonlocal checked_count
-            commits = activity.of_instance(seen, self._instance.number, activity.since(seen.commits, began_s))
-            accepted_count = sum(commit.is_accepted for commit in commits)
-            if accepted_count == checked_count:  # Only a new commit can expose an input, and the search is slow.
+            nonlocal searched_commit_count
+            commits = activity.of_instance(seen, number, activity.since(seen.commits, began_s))
+            commit_count = sum(commit.is_accepted for commit in commits)
+            if commit_count == searched_commit_count:  # Only a new commit can expose an input, and the search is slow.
                 return False
+            searched_commit_count = commit_count
             exposures = flow.exposures(seen, since_s=began_s - self._timeout_s)
-            is_open = any(exposure.instance == self._instance.number and exposure.acknowledged_s == math.inf for exposure in exposures)
-            checked_count = 0 if is_open else accepted_count
-            return is_open
+            return any(exposure.instance == number and exposure.acknowledged_s == math.inf for exposure in exposures)
 
         return self._await(is_exposed, 2 * self._timeout_s)
 

@@ -16,8 +16,9 @@ from random import Random
 import attrs
 
 from jepsen_like.application.activity import since
-from jepsen_like.application.faults.trials import Trial, step_of, usage_of
+from jepsen_like.application.faults.trials import MAX_ATTEMPTS, Trial, step_of, usage_of
 from jepsen_like.application.observations import Observations, Partition, Send, grouped
+from raftkafka.cluster.faults.plans import Step
 
 SESSION_TIMEOUT_MS = 2_500
 """The brokers' session timeout. It lets a leader that has lost its followers acknowledge records for longer than `LAG_MS`."""
@@ -42,6 +43,8 @@ class BrokerPlan:
         send_interval_s = seen.measured.send_interval_s or 0.0
         self._extra_s = send_interval_s if send_interval_s > BRIEF_S else 0.0
         """How much longer a fault of requests must last, so that a producer that sends rarely meets it."""
+        self._produces_regularly = seen.measured.send_interval_s is not None
+        """Otherwise the application has produced only now and then, such as a dead letter, and a fault of its requests may never land."""
         self._running_sends = self._sends_of_running_processes()
 
     def first_trials(self) -> list[Trial]:
@@ -83,7 +86,7 @@ class BrokerPlan:
         for at_s, client in itertools.product((0.2, 1.3), clients):
             text = f"inject-error all api=Produce error=NOT_ENOUGH_REPLICAS times=1 {client}"
             steps.append(step_of(text, rng, at_s=at_s, duration_s=1.0 + self._extra_s))
-        return [Trial(steps=steps, purpose="a rejected Produce request", is_essential=True, needs_producer=True)]
+        return [self._producer_trial(steps, "a rejected Produce request")]
 
     def _aborts(self, rng: Random) -> list[Trial]:
         """Returns errors after which a transaction must abort."""
@@ -109,14 +112,18 @@ class BrokerPlan:
             # A longer fault drops only a few responses, or else it would be an outage.
             text = f"drop-response all api=Produce {'times=3' if self._extra_s else ''}"
             step = step_of(text, rng, duration_s=BRIEF_S + self._extra_s)
-            trials.append(Trial(steps=[step], purpose="a lost Produce response", is_essential=True, needs_producer=True))
+            trials.append(self._producer_trial([step], "a lost Produce response"))
         weak_partitions = self._weakly_acknowledged()[:MAX_CRASHES_PER_ROUND]
         targets = [_leader_of(partition) for partition in weak_partitions] or [rng.choice(self._leaders())]
         for target in targets:
             step = step_of(f"kill-with-lag {target} {LAG_MS} ms", rng, duration_s=LAG_MS / 1000 + BRIEF_S + self._failover_s)
             purpose = "the crash of a leader whose followers lag"
-            trials.append(Trial(steps=[step], purpose=purpose, is_essential=bool(weak_partitions), needs_producer=bool(weak_partitions)))
+            trials.append(self._producer_trial([step], purpose) if weak_partitions else Trial(steps=[step], purpose=purpose))
         return trials
+
+    def _producer_trial(self, steps: Sequence[Step], purpose: str) -> Trial:
+        attempts = MAX_ATTEMPTS if self._produces_regularly else 1
+        return Trial(steps=steps, purpose=purpose, is_essential=self._produces_regularly, attempts=attempts, needs_producer=True)
 
     def _coordinator_crashes(self, rng: Random) -> list[Trial]:
         trials = []

@@ -7,20 +7,22 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterable, Sequence
+from random import Random
 
 import attrs
 
-from jepsen_like.application import activity
+from jepsen_like.application import activity, thresholds
 from jepsen_like.application.checks.effects import Effects, has_outlived
 from jepsen_like.application.checks.exposures import Exposure, was_hit_by_crash
 from jepsen_like.application.faults.broker_plan import BrokerPlan
-from jepsen_like.application.faults.instance_plan import InstancePlan, outage_s_of
+from jepsen_like.application.faults.instance_plan import DOWN_S, InstancePlan, outage_s_of
 from jepsen_like.application.faults.schedule import FaultSchedule
-from jepsen_like.application.faults.trials import Trial
-from jepsen_like.application.findings import counted
+from jepsen_like.application.faults.trials import Trial, step_of
+from jepsen_like.application.findings import counted, fault_during
+from jepsen_like.application.measuring.measurements import Measurements
 from jepsen_like.application.observations import End, FaultSpan, Observations, Process
 from jepsen_like.application.running.flow import Flow
-from jepsen_like.application.running.watch import Watch
+from jepsen_like.application.running.watch import ApplicationEnded, Watch
 from jepsen_like.application.settings import Application
 from jepsen_like.application.verdict import Ending
 from jepsen_like.chaos.run import Options
@@ -29,15 +31,20 @@ from raftkafka.cluster.nodes import Nodes
 
 QUIET_S = 0.6
 """The time after a fault before the search judges it. Clients need that long to react, and the brokers to record the reaction."""
-USUAL_KILLS_S = 50.0
-"""How long the kills and the pause usually take, apart from the outage."""
+USUAL_KILL_COUNT = 10
+KILL_OVERHEAD_S = 4.0
+"""What a kill takes apart from the start of the instance: the wait for its moment, and the rebalance."""
+WAITS_FOR_COMMITS = 4
+"""About this many of the faults wait for a commit."""
 
 
-def expected_duration_s(application: Application, options: Options) -> float:
-    """Returns how long the default faults take for a quick application."""
-    if not application.may_crash:
+def expected_duration_s(application: Application, options: Options, measured: Measurements) -> float:
+    """Returns an estimate of how long the faults take, over which the run spreads an input file."""
+    if application.has_own_faults or not application.may_crash:
         return options.time_s
-    return options.time_s + USUAL_KILLS_S + outage_s_of(options.seed, application.outage_s)
+    kills_s = USUAL_KILL_COUNT * (KILL_OVERHEAD_S + measured.start_s)
+    commits_s = WAITS_FOR_COMMITS * (measured.commit_interval_s or 0.0)
+    return options.time_s + kills_s + commits_s + outage_s_of(options.seed, application.outage_s)
 
 
 class _NotWorking(Exception):
@@ -62,6 +69,8 @@ class Search:
         self._given_up: set[Process] = set()
         """The processes that have not come back to work, and for which no further fault waits."""
         self._are_instances_reachable = True
+        self._has_tried_essentials = False
+        self._trials_by_fault: dict[FaultSpan, Trial] = {}
 
     def run(self, ending: Ending) -> None:
         """Injects all faults, and adds to `ending` what they could not test. Raises `ApplicationEnded`."""
@@ -69,7 +78,12 @@ class Search:
             if self._application.may_crash:
                 self._test_instances()
             self._test_brokers()
+            self._replay_exposing_fault()
             self._note_unhit_exposures()
+        except ApplicationEnded:
+            if not self._has_tried_essentials:
+                self._unmet.append("The application ended before the run had injected its essential faults. Let it work until SIGTERM.")
+            raise
         except _NotWorking as error:
             self._schedule.note(f"no further faults: {error}")
             self._unmet.append(f"The remaining faults were not injected, because {error}.")
@@ -83,8 +97,10 @@ class Search:
             plan = InstancePlan(seen, seed=self._options.seed, has_input=self._flow is not None, outage_s=outage_s)
         self._untested += plan.untested()
         self._try_on_instances(plan.kills())
-        if self._unhit_exposures():
-            self._try_on_instances([plan.kill_before_acknowledgement()])
+        if exposures := self._unhit_exposures():
+            # A single moment, such as that of one record which went to a retry topic, may never come again.
+            is_recurring = len({exposure.committed_s for exposure in exposures}) >= thresholds.RECURRING_EXPOSURES
+            self._try_on_instances([attrs.evolve(plan.kill_before_acknowledgement(), is_essential=is_recurring)])
         self._try_on_instances([plan.pause()])
         self._require_measured_commits()
 
@@ -96,6 +112,7 @@ class Search:
             first_trials = BrokerPlan(seen, seed=self._options.seed, failover_s=self._failover_s).first_trials()
         for trial in first_trials:
             self._try(trial)
+        self._has_tried_essentials = True
         # These are planned later, so that they also reach the clients that were slow to start.
         with self._watch.now() as seen:
             further_trials = BrokerPlan(seen, seed=self._options.seed, failover_s=self._failover_s).further_trials()
@@ -117,6 +134,7 @@ class Search:
             self._await_work(trial.purpose)
             faults = self._schedule.follow([attrs.evolve(step, seed=step.seed + attempt) for step in trial.steps])
             self._last_fault_end_s = time.time()
+            self._trials_by_fault.update(dict.fromkeys(faults, trial))
             self._watch.sleep(QUIET_S, doing="active: no fault")
             with self._watch.now() as live:
                 seen = attrs.evolve(live, end_s=time.time())
@@ -140,6 +158,8 @@ class Search:
         if self._watch.wait_for(is_working, timeout_s=limit_s, doing=doing):
             return
         with self._watch.now() as seen:
+            if self._flow is not None and self._flow.pacer.has_run_out:
+                raise _NotWorking("the input file had no more records. Give it more lines, or write {id} in place of their ids")
             if not has_worked_since(seen, self._last_fault_end_s):
                 raise _NotWorking(f"the application did no work for {limit_s:.0f} s after {seen.when(self._last_fault_end_s)}")
             self._given_up.update(self._absent_processes(seen))
@@ -165,6 +185,19 @@ class Search:
         with self._watch.now() as seen:
             exposures = self._flow.exposures(seen, since_s=seen.measured.steady_s)
             return [] if any(was_hit_by_crash(seen, exposure) for exposure in exposures) else exposures
+
+    def _replay_exposing_fault(self) -> None:
+        """Repeats a fault of the brokers in which an input was committed before its output, together with a kill at that moment."""
+        if not self._application.may_crash:
+            return
+        for exposure in self._unhit_exposures():
+            fault = fault_during(list(self._trials_by_fault), exposure.committed_s, exposure.committed_s)
+            if fault is None or fault.instance is not None:
+                continue
+            exposing = self._trials_by_fault[fault]
+            kill = step_of(f"kill-instance i{exposure.instance} at=unacknowledged", Random(self._options.seed), duration_s=DOWN_S)
+            self._try_on_instances([Trial(steps=[kill, *exposing.steps], purpose=f"a crash during {exposing.purpose}", attempts=1)])
+            return
 
     def _note_unhit_exposures(self) -> None:
         if exposures := self._unhit_exposures():

@@ -2,6 +2,7 @@
 
 Read in this order:
 - `measurements`: the results. `timing` computes those that come from what the brokers observed.
-- `baseline`: the steps of this part of a run. `setup_problems` says what can go wrong in it.
+- `baseline`: the steps of this part of a run. `sampling` follows some inputs to the outputs.
+- `setup_problems`: what can go wrong in these steps.
 - `rate`: finds the rate that the application sustains.
 """

@@ -2,23 +2,16 @@
 
 from __future__ import annotations
 
-import math
 import time
-from collections.abc import Sequence
 
 import attrs
 
-from jepsen_like.application import activity, kinds, thresholds
-from jepsen_like.application.checks.end_to_end import compare
-from jepsen_like.application.findings import counted
-from jepsen_like.application.inputs.ledger import FedInput
-from jepsen_like.application.logs import Logs
+from jepsen_like.application import activity, thresholds
 from jepsen_like.application.measuring import timing
 from jepsen_like.application.measuring.measurements import Measurements
+from jepsen_like.application.measuring.sampling import Sampling
 from jepsen_like.application.measuring.setup_problems import SetupFailed, Symptom
 from jepsen_like.application.observations import Observations
-from jepsen_like.application.outputs.expectation import expectation_of
-from jepsen_like.application.pipeline import Traces
 from jepsen_like.application.running.flow import Flow
 from jepsen_like.application.running.watch import Watch
 from jepsen_like.application.settings import Application
@@ -41,8 +34,13 @@ class Baseline:
         """Returns the measurements, and gives the flow its expectation. Raises `SetupFailed`."""
         self._await_first_records()
         self._await_steady_work()
-        sample = self._await_outputs()
+        sampling = None
+        if self._flow is not None and self._flow.outputs is not None:
+            sampling = Sampling(self._application, self._watch, self._flow, self._flow.outputs)
+            sampling.await_outputs()
         commit_interval_s = self._await_commits()
+        if sampling is not None:  # This comes last, so that a late record has had as much time as possible.
+            sampling.set_expectation(self._steady_s)
         self._watch.sleep(self._steady_s + thresholds.SAMPLE_S - time.time(), doing="measuring without faults")
         with self._watch.now() as seen:
             measured = Measurements(
@@ -56,7 +54,7 @@ class Baseline:
             return measured
         return attrs.evolve(
             measured,
-            output_delay_s=self._flow.longest_delay_s(since_s=sample[0].sent_s) if sample else None,
+            output_delay_s=sampling.longest_delay_s() if sampling else None,
             sustained_per_s=self._flow.pacer.meter.sustained_per_s,
             input_per_s=self._flow.pacer.records_per_s,
         )
@@ -98,105 +96,6 @@ class Baseline:
             lambda seen: activity.is_steady(seen, instances, time.time()), timeout_s=timeout_s, doing="waiting until every instance works"
         )
         self._steady_s = time.time()
-
-    # --- the outputs
-
-    def _await_outputs(self) -> Sequence[FedInput]:
-        """Follows a sample of inputs to the outputs, and returns the sample. It is empty if the run checks no output."""
-        flow = self._flow
-        if flow is None or flow.outputs is None:
-            return ()
-        sample = self._follow_sample(flow)
-        meter = flow.pacer.meter
-        if flow.pacer.is_adjustable:
-            self._watch.wait(
-                lambda: meter.is_keeping_up or meter.is_draining, timeout_s=self._patience_s, doing="measuring the application's rate"
-            )
-            self._watch.wait(lambda: not meter.is_draining, timeout_s=math.inf, doing="letting the application work off its backlog")
-            if meter.sustained_per_s is not None:  # The first sample has waited in a backlog, which the lower rate avoids.
-                sample = self._follow_sample(flow)
-        self._await_further_records(flow, sample)
-        self._set_expectation(flow, sample)
-        return sample
-
-    def _follow_sample(self, flow: Flow) -> Sequence[FedInput]:
-        """Takes the next inputs as a sample, and waits until each of them is in the output. Raises `SetupFailed`."""
-        sample = self._take_sample(flow)
-        assert flow.outputs is not None
-        needs_all = flow.outputs.guarantee.forbids_loss and not self._application.allows(kinds.COMMITTED_BEFORE_PROCESSING.name)
-        began_s = time.time()
-
-        def missing_count() -> int:
-            return len(flow.missing(sample))
-
-        def has_arrived() -> bool:
-            return missing_count() == 0 if needs_all else missing_count() < len(sample)
-
-        def limit_s() -> float:
-            """Returns the time that a missing input gets. The very first output may need longer, as the application warms up."""
-            return (self._application.catch_up_s or self._patience_s) if flow.appearances else self._patience_s
-
-        def is_over() -> bool:
-            # The inputs before the sample count as progress too, because a slow application works on those first.
-            progress_s = max(began_s, flow.last_arrival_s(sent_until_s=sample[-1].sent_s))
-            return has_arrived() or time.time() - progress_s > limit_s()
-
-        self._watch.wait(is_over, timeout_s=math.inf, doing=lambda: f"waiting for the output of {counted(missing_count(), 'input')}")
-        if has_arrived():
-            return sample
-        for reader in flow.command_readers:
-            if reader.failure is not None:
-                text = f"The output cannot be read, because {reader.name} {reader.failure}"
-                raise SetupFailed(Symptom.OUTPUT_COMMAND_FAILED, text, log_name="output.log")
-        if not flow.appearances:
-            raise SetupFailed(Symptom.NO_OUTPUT, f"No input has reached the output within {self._patience_s:.0f} s.")
-        flow.judge_only(sample)
-        share = f"{missing_count()} of {counted(len(sample), 'input')}"
-        text = f"Without any fault, {share} did not reach the output within {limit_s():.0f} s."
-        raise SetupFailed(Symptom.MISSING_OUTPUT, text)
-
-    def _take_sample(self, flow: Flow) -> Sequence[FedInput]:
-        """Returns the inputs of the next seconds. If there are none, as at the end of a short file, it returns the latest one."""
-        began_s = time.time()
-
-        def sample() -> list[FedInput]:
-            return [fed for fed in flow.accepted() if fed.sent_s >= began_s]
-
-        self._watch.sleep(thresholds.SAMPLE_S, doing="measuring without faults")
-        self._watch.wait(
-            lambda: len(sample()) >= thresholds.MIN_SAMPLE_SIZE, timeout_s=thresholds.SAMPLE_TIMEOUT_S, doing="measuring without faults"
-        )
-        return sample() or flow.accepted()[-1:]
-
-    def _await_further_records(self, flow: Flow, sample: Sequence[FedInput]) -> None:
-        """Waits until the sample's records have stopped growing, because an input may lead to several records."""
-        deadline_s = time.time() + self._patience_s
-        count = -1
-        while time.time() < deadline_s:
-            count_before = count
-            count = sum(len(flow.appearances.get(fed.id, ())) for fed in sample)
-            if count == count_before:
-                return
-            self._watch.sleep(thresholds.FURTHER_RECORDS_S, doing="counting the records for each input")
-
-    def _set_expectation(self, flow: Flow, sample: Sequence[FedInput]) -> None:
-        """Derives the expectation from the sample. Raises `SetupFailed` if the sample already has repeats or a wrong order."""
-        assert flow.outputs is not None
-        with self._watch.now() as seen:
-            flow.expectation = expectation_of(
-                flow.outputs,
-                [flow.appearances.get(fed.id, ()) for fed in sample],
-                was_fetched_twice=timing.was_fetched_twice(seen, self._steady_s),
-            )
-            pipeline = attrs.evolve(flow.pipeline(), fed=sample)
-            comparison = compare(seen, Traces(seen, Logs(seen), pipeline))
-        of_sample = f"of {counted(len(sample), 'input')}"
-        if comparison.repeated and flow.outputs.guarantee.forbids_repeats and not self._application.allows(kinds.REPROCESSED.name):
-            flow.judge_only(sample)
-            raise SetupFailed(Symptom.REPEATED_OUTPUT, f"Without any fault, {len(comparison.repeated)} {of_sample} were repeated.")
-        if comparison.disorders and not self._application.allows(kinds.REORDERED.name):
-            flow.judge_only(sample)
-            raise SetupFailed(Symptom.REORDERED_OUTPUT, f"Without any fault, {len(comparison.disorders)} {of_sample} were out of order.")
 
     # --- the commits
 

@@ -26,6 +26,8 @@ class Symptom(enum.Enum):
     OUTPUT_COMMAND_FAILED = "output-command-failed"
     NO_OUTPUT = "no-output"
     MISSING_OUTPUT = "missing-output"
+    ONLY_DEAD_LETTERS = "only-dead-letters"
+    VARYING_OUTPUT = "varying-output"
     REPEATED_OUTPUT = "repeated-output"
     REORDERED_OUTPUT = "reordered-output"
 

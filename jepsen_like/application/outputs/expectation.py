@@ -8,23 +8,33 @@ import attrs
 
 from jepsen_like.application.observations import grouped
 from jepsen_like.application.outputs.appearances import Appearance
-from jepsen_like.application.outputs.settings import Match, Outputs
+from jepsen_like.application.outputs.settings import Match, Outputs, Range
+
+_ONCE = Range(1, 1)
 
 
 @attrs.frozen(kw_only=True)
 class Count:
     """How an id appears in one output."""
 
-    records: int = 1
+    records: Range = _ONCE
     """The number of records or lines that contain the id."""
     different_records: int = 1
-    """How many of those records differ from each other. A repeat of the first record then cannot hide the loss of the second."""
+    """How many of those records must differ from each other. A repeat of the first record then cannot hide the loss of the second."""
+    are_all_different: bool = False
+    """Whether an input never leads to two equal records, so that these are a repeat even if the number of records is in the range."""
     occurrences: int | None = None
     """How often each of those records contains the id, if that is always the same. A record with twice as many holds the input twice."""
+    varies: Range | None = None
+    """The numbers of different records in the sample, if they varied and the user has declared none. They cannot be checked then."""
 
     def is_reached_by(self, appearances: Sequence[Appearance]) -> bool:
-        contents = {appearance.content for appearance in appearances}
-        return len(appearances) >= self.records and len(contents) >= self.different_records
+        return len(appearances) >= self.records.least and _different_count(appearances) >= self.different_records
+
+    def is_exceeded_by(self, appearances: Sequence[Appearance], *, input_copies: int) -> bool:
+        if self.are_all_different and len(appearances) > _different_count(appearances) * input_copies:
+            return True
+        return self.copies_in(appearances) > self.records.most * input_copies
 
     def copies_in(self, appearances: Sequence[Appearance]) -> int:
         """Returns the number of records, in which a record that holds the input several times counts that often."""
@@ -57,11 +67,7 @@ class Expectation:
         by_output = grouped(appearances, lambda appearance: appearance.output)
         if len(by_output) > self.most_outputs * input_copies:
             return True
-        for name, in_output in by_output.items():
-            count = self.counts[name]
-            if count.copies_in(in_output) > count.records * input_copies:
-                return True
-        return False
+        return any(self.counts[name].is_exceeded_by(in_output, input_copies=input_copies) for name, in_output in by_output.items())
 
     def __str__(self) -> str:
         choices = [self._place(name) for name in self.alternatives]
@@ -70,8 +76,8 @@ class Expectation:
         return f"each id appears {', or '.join(choices)}"
 
     def _place(self, name: str) -> str:
-        records = self.counts[name].records
-        return f"{'once' if records == 1 else f'{records} times'} in {name}"
+        count = self.counts[name]
+        return f"{'at least once' if count.varies else count.records} in {name}"
 
 
 def expectation_of(outputs: Outputs, sample: Sequence[Sequence[Appearance]] = (), *, was_fetched_twice: bool = False) -> Expectation:
@@ -99,21 +105,31 @@ def _count(outputs: Outputs, name: str, sample: Sequence[Sequence[Appearance]], 
     record_counts: set[int] = set()
     different_counts: set[int] = set()
     occurrence_counts: set[int] = set()
+    has_equal_records = False
     for appearances in sample:
         in_output = [appearance for appearance in appearances if appearance.output == name]
         if in_output:
             record_counts.add(len(in_output))
-            different_counts.add(len({appearance.content for appearance in in_output}))
+            different_counts.add(_different_count(in_output))
             occurrence_counts.update(appearance.occurrences for appearance in in_output)
+            has_equal_records = has_equal_records or _different_count(in_output) < len(in_output)
 
-    records = _only(record_counts) or 1
-    different_records = _only(different_counts) or 1
     # If repeats are errors, the measurement must not make them normal. The user can still declare the count.
-    may_be_repeats = different_records < records or was_fetched_twice
-    if outputs.guarantee.forbids_repeats and may_be_repeats:
-        records = 1
-    records = outputs.counts.get(name, records)
-    return Count(records=records, different_records=min(different_records, records), occurrences=_only(occurrence_counts))
+    may_be_repeats = outputs.guarantee.forbids_repeats and (has_equal_records or was_fetched_twice)
+    measured = None if may_be_repeats else _only(record_counts)
+    records = outputs.counts.get(name) or Range(measured or 1, measured or 1)
+    is_varying = len(different_counts) > 1 and name not in outputs.counts and not may_be_repeats
+    return Count(
+        records=records,
+        different_records=min([records.least, *different_counts]) if different_counts else 1,
+        are_all_different=max(different_counts, default=1) > 1 and not has_equal_records,
+        occurrences=_only(occurrence_counts),
+        varies=Range(min(different_counts), max(different_counts)) if is_varying else None,
+    )
+
+
+def _different_count(appearances: Sequence[Appearance]) -> int:
+    return len({appearance.content for appearance in appearances})
 
 
 def _only(values: set[int]) -> int | None:

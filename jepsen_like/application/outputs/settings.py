@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 import enum
+import re
 from collections.abc import Mapping, Sequence
+from typing import NamedTuple
 
 import attrs
+
+_DEAD_LETTER_NAME = re.compile(r"(^|[._-])(dlt|dlq|dead(-?letters?)?|errors?|failed|failures?|poison|invalid)($|[._-])", re.IGNORECASE)
 
 
 class Guarantee(enum.Enum):
@@ -34,6 +38,18 @@ class Match(enum.Enum):
     ALL = "all"
 
 
+class Range(NamedTuple):
+    """The smallest and the largest number of records that one input leads to."""
+
+    least: int
+    most: int
+
+    def __str__(self) -> str:
+        if self.least < self.most:
+            return f"{self.least} to {self.most} times"
+        return "once" if self.least == 1 else f"{self.least} times"
+
+
 @attrs.frozen(kw_only=True)
 class Outputs:
     """Where the application puts its results: in topics, and in places that shell commands print."""
@@ -44,7 +60,7 @@ class Outputs:
     is_ordered: bool = False
     match: Match | None = None
     """None if the run measures it."""
-    counts: Mapping[str, int] = attrs.field(factory=dict)
+    counts: Mapping[str, Range] = attrs.field(factory=dict)
     """How often an id appears in each output, by the output's name. The run measures the count of any other output."""
 
     @property
@@ -58,3 +74,8 @@ class Outputs:
     def names(self) -> list[str]:
         """The names of all outputs. The name of a topic is the topic itself."""
         return [*self.topics, *self.commands_by_name]
+
+    @property
+    def regular_names(self) -> list[str]:
+        """The names of the outputs, without the topics that are named like a place for dead letters."""
+        return [name for name in self.names if not _DEAD_LETTER_NAME.search(name)]

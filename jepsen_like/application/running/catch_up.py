@@ -34,8 +34,8 @@ class CatchUp:
         self._began_s = time.time()
         self._progress_s = self._began_s
         """When the application last worked off some of its input."""
-        self._missing_count: int | None = None
-        self._lag_count: int | None = None
+        self._outstanding_count: int | None = None
+        """The inputs that the output lacks or, without an output, the records that the groups have not finished."""
 
     def wait(self) -> None:
         """Waits until nothing is left, or until the time is over. A missing input gets the whole time. Raises `ApplicationEnded`."""
@@ -43,11 +43,25 @@ class CatchUp:
             if self._flow is not None:
                 self._flow.refresh()
             with self._watch.now() as seen:
-                work_left = self._work_left(seen)
+                logs = Logs(seen)
+                self._note_progress(seen, logs)
+                work_left = self._work_left(seen, logs)
                 left_s = self._deadline_s(seen) - time.time()
             if work_left is None or left_s <= 0:
                 return
             self._watch.sleep(_CHECK_INTERVAL_S, doing=f"catching up for another {left_s:.0f} s at most; {work_left}")
+
+    def _note_progress(self, seen: Observations, logs: Logs) -> None:
+        """Counts the outstanding work, and notes the time if it has shrunk. The verdict needs to know when the output last grew."""
+        flow = self._flow
+        if flow is None:
+            return
+        count = progress.unfinished_count(seen, logs) if flow.outputs is None else len(flow.awaited(seen))
+        if self._outstanding_count is not None and count < self._outstanding_count:
+            self._progress_s = time.time()
+            if flow.outputs is not None:
+                self._watch.course.output_grew_s = self._progress_s
+        self._outstanding_count = count
 
     def _deadline_s(self, seen: Observations) -> float:
         """Returns when the wait ends. Unless the user has set a limit, the time counts from the latest progress."""
@@ -55,46 +69,24 @@ class CatchUp:
             return self._began_s + self._application.catch_up_s
         return min(self._progress_s + patience_s(seen), self._began_s + thresholds.LONGEST_CATCH_UP_S)
 
-    def _work_left(self, seen: Observations) -> str | None:
+    def _work_left(self, seen: Observations, logs: Logs) -> str | None:
         """Returns what the run is still waiting for."""
-        logs = Logs(seen)
+        outstanding_count = self._outstanding_count or 0
         backlogs = progress.backlogs(seen, logs)
-        flow = self._flow
-        if flow is not None and flow.outputs is not None:
-            missing_count = len(flow.awaited(seen))
-            self._note_missing(missing_count)
-            if missing_count:
-                return f"{counted(missing_count, 'input')} not in the output yet"
+        if self._application.outputs is not None:
+            if outstanding_count:
+                return f"{counted(outstanding_count, 'input')} not in the output yet"
             # The output is complete, so a group that has committed since the faults need not commit the rest.
             backlogs = without_answered_by_output(seen, backlogs)
             backlogs = [backlog for backlog in backlogs if not backlog.is_lag or backlog.since_s < seen.healed_s]
-        elif flow is not None:
-            lag_count = _lag_count(seen, logs)
-            self._note_lag(lag_count)
-            is_stuck = any(progress.is_stuck(seen, backlog, time.time()) for backlog in backlogs)
-            if self._application.verify is not None and not is_stuck and (unfinished := _unfinished_for_verify(seen, lag_count)):
-                return unfinished
-        for backlog in backlogs:
-            if not progress.is_stuck(seen, backlog, time.time()):
-                return f"{backlog.client}: {backlog.text}"
+
+        advancing = [backlog for backlog in backlogs if not progress.is_stuck(seen, backlog, time.time())]
+        if advancing:
+            return f"{advancing[0].client}: {advancing[0].text}"
+        checks_aggregate = self._flow is not None and self._application.outputs is None and self._application.verify is not None
+        if checks_aggregate and not backlogs:
+            return _unfinished_for_verify(seen, outstanding_count)
         return None
-
-    def _note_missing(self, count: int) -> None:
-        if self._missing_count is not None and count < self._missing_count:
-            self._progress_s = time.time()
-            self._watch.course.output_grew_s = time.time()
-        self._missing_count = count
-
-    def _note_lag(self, count: int) -> None:
-        if self._lag_count is not None and count < self._lag_count:
-            self._progress_s = time.time()
-        self._lag_count = count
-
-
-def _lag_count(seen: Observations, logs: Logs) -> int:
-    """Returns the records that the groups have not committed. For a group that never commits, they are those that it has not fetched."""
-    committing = {(commit.group, commit.partition.topic) for commit in logs.commits}
-    return sum(lag.uncommitted if (lag.group, lag.topic) in committing else lag.unfetched for lag in progress.group_lags(seen, logs))
 
 
 def _unfinished_for_verify(seen: Observations, lag_count: int) -> str | None:

@@ -6,7 +6,7 @@ import math
 import time
 
 from jepsen_like.application.inputs.feeder import Feeder
-from jepsen_like.application.inputs.settings import Input
+from jepsen_like.application.inputs.settings import MAX_RECORDS, Input
 from jepsen_like.application.measuring.rate import Progress, RateMeter
 
 DEFAULT_PER_S = 40.0
@@ -18,12 +18,12 @@ BACKLOG_LIMIT_S = 8.0
 """The input slows down while the output is this much further behind than usual."""
 HELD_BACK_SHARE = 0.1
 """This share of a file is fed only after the last fault."""
-FILE_RESERVE_S = 15.0
-"""What is left of a file is always spread over at least this long, so the file lasts even if faults must be repeated."""
+RESERVE_S = 15.0
+"""The inputs that are left are always spread over at least this long, and over half of the time that the faults have taken so far."""
 
 
 class Pacer:
-    """Sets the feeder's pace whenever `adjust` is called. `faults_s` is how long the faults are expected to take."""
+    """Sets the feeder's pace whenever `adjust` is called. `faults_s` is a first estimate of how long the faults take."""
 
     def __init__(self, feeder: Feeder, source: Input, *, faults_s: float) -> None:
         self.meter = RateMeter()
@@ -32,7 +32,7 @@ class Pacer:
         self._feeder = feeder
         self._source = source
         self._faults_s = faults_s
-        self._faults_end_s: float | None = None
+        self._faults_began_s: float | None = None
         self._usual_delay_s = 0.0
         self._limit = math.ceil(len(source.records) * (1 - HELD_BACK_SHARE)) if source.records else None
 
@@ -41,21 +41,29 @@ class Pacer:
         """Whether the rate may follow the application. The user's own rate does not, and a file must be fed completely."""
         return self._source.records_per_s is None and not self._source.records
 
-    def begin_faults(self, *, usual_delay_s: float) -> None:
+    @property
+    def has_run_out(self) -> bool:
+        """Whether a file has no more records for the faults."""
+        return self._limit is not None and len(self._feeder.ledger.all()) >= self._limit
+
+    def begin_faults(self, *, usual_delay_s: float, faults_s: float) -> None:
         """Ends the measurement of the rate. `usual_delay_s` is the time that an input needs to reach the output without faults."""
-        self._faults_end_s = time.time() + self._faults_s
+        self._faults_began_s = time.time()
+        self._faults_s = faults_s
         self._usual_delay_s = usual_delay_s
 
     def adjust(self, progress: Progress, *, behind_s: float = 0.0) -> None:
         """Sets the pace. `behind_s` is the age of the newest input that is in the output."""
-        if self._faults_end_s is None:
+        if self._faults_began_s is None:
             self.meter.observe(progress, input_per_s=self.records_per_s)
             has_backlog = self.meter.is_draining
         else:
             has_backlog = behind_s > self._usual_delay_s + BACKLOG_LIMIT_S
 
         if self._limit is not None:
-            self.records_per_s = self._file_rate(self._limit - progress.accepted)
+            self.records_per_s = self._rate_for(self._limit - progress.accepted)
+        elif self._source.records_per_s is not None:
+            self.records_per_s = self._rate_for(MAX_RECORDS - progress.accepted)
         elif self.is_adjustable and self.meter.sustained_per_s is not None:
             self.records_per_s = min(DEFAULT_PER_S, LOAD_SHARE * self.meter.sustained_per_s)
         share = TRICKLE_SHARE if has_backlog and self.is_adjustable else 1.0
@@ -65,9 +73,11 @@ class Pacer:
         """Feeds a second's worth of inputs at once, which keeps even a quick handler busy for a while."""
         self._feeder.burst(math.ceil(self.records_per_s))
 
-    def _file_rate(self, remaining: int) -> float:
+    def _rate_for(self, remaining: int) -> float:
+        """Returns the rate at which the remaining inputs last until the faults are over, however often they are repeated."""
+        elapsed_s = 0.0 if self._faults_began_s is None else time.time() - self._faults_began_s
+        reserve_s = max(RESERVE_S, elapsed_s / 2)
         remaining = max(1, remaining)
         if self._source.records_per_s is not None:
-            return min(self._source.records_per_s, remaining / FILE_RESERVE_S)
-        faults_left_s = self._faults_s if self._faults_end_s is None else self._faults_end_s - time.time()
-        return remaining / (max(0.0, faults_left_s) + FILE_RESERVE_S)
+            return min(self._source.records_per_s, remaining / reserve_s)
+        return remaining / (max(0.0, self._faults_s - elapsed_s) + reserve_s)

@@ -28,6 +28,7 @@ from jepsen_like.application.inputs.settings import MAX_RECORDS
 from jepsen_like.application.kinds import Severity
 from jepsen_like.application.libraries import frameworks_in_logs
 from jepsen_like.application.measuring.baseline import NO_REQUEST_TEXT, Baseline
+from jepsen_like.application.measuring.measurements import Measurements
 from jepsen_like.application.measuring.setup_problems import SetupFailed, Symptom
 from jepsen_like.application.observations import End, Observations, Process
 from jepsen_like.application.processes.environment import BOOTSTRAP_VARIABLE
@@ -61,6 +62,7 @@ from jepsen_like.chaos.systems import version_of
 from raftkafka.base.printable import printable
 from raftkafka.cluster.advertising import ALL_INTERFACES
 from raftkafka.cluster.faults.plans import Step
+from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.waiting import poll_until
 from raftkafka.faults.kinds import KINDS, Runtime
 from raftkafka.operating_system import raise_open_file_limit
@@ -86,8 +88,13 @@ def run_application(application: Application, options: Options) -> tuple[Report,
             outputs=application.outputs,
             usual_replicas=int(run.cluster.layout.settings.get("default.replication.factor", options.node_count)),
         )
-        seen = run.observations()
-        verdict = analyze(seen, run.ending, criteria)
+        try:
+            seen = run.observations()
+            verdict = analyze(seen, run.ending, criteria)
+        except KeyboardInterrupt:  # The work is done, so only a second signal keeps it from being reported.
+            run.was_interrupted = True
+            seen = run.observations()
+            verdict = analyze(seen, run.ending, criteria)
         facts = facts_of(application, options, seen, run.ending)
     report = Report(
         verdict=verdict,
@@ -149,12 +156,12 @@ class _Run:
                 watch=self._watch,
                 bootstrap=self.cluster.bootstrap,
                 scratch=scratch,
-                faults_s=options.time_s if application.has_own_faults else expected_duration_s(application, options),
+                faults_s=expected_duration_s(application, options, Measurements()),
             )
 
     def execute(self, plan: Sequence[Step]) -> None:
         """Runs the application under the user's plan or the default faults, and leaves nothing running."""
-        with contextlib.ExitStack() as cleanup:
+        with self._noting_problems(), contextlib.ExitStack() as cleanup:
             cleanup.callback(keep_logs, self.cluster, self.directory, {})
             cleanup.callback(self.cluster.close)
             cleanup.callback(self._tear_down)
@@ -189,7 +196,7 @@ class _Run:
             pass  # The checks judge how it has ended.
         except SetupFailed as failure:
             self.ending.setup_problem = failure.problem.with_log_from(self.directory)
-        except ChaosError as error:
+        except (ChaosError, ClusterError) as error:
             self.ending.doubts.append(f"The run could not be completed: {error}")
         except KeyboardInterrupt:
             self.was_interrupted = True
@@ -252,7 +259,9 @@ class _Run:
         application = self._application
         self._instances.restarts_failures = application.may_crash or application.allows(kinds.CRASHED.name)
         if self._flow is not None:
-            self._flow.pacer.begin_faults(usual_delay_s=self._watch.course.measured.output_delay_s or 0.0)
+            measured = self._watch.course.measured
+            faults_s = expected_duration_s(application, self._options, measured)
+            self._flow.pacer.begin_faults(usual_delay_s=measured.output_delay_s or 0.0, faults_s=faults_s)
             self._flow.feeder.begin_bad_input()
         instance_faults = InstanceFaults(self._instances, self._watch, self._flow)
         schedule = FaultSchedule(self.cluster, instance_faults.actions, self._watch)

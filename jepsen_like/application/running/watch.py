@@ -73,7 +73,7 @@ class Watch:
     def forget_captures(self) -> None:
         """Frees the live observations, which would double the memory that the analysis needs."""
         self.on_poll.clear()
-        del self._captures
+        self._captures.forget()
 
     def say(self, text: str) -> None:
         """Prints a line that stays."""

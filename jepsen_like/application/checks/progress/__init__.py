@@ -13,14 +13,14 @@ Read in this order:
 from __future__ import annotations
 
 from jepsen_like.application.checks.progress.backlog import Backlog, is_stuck, stuck_after_s
-from jepsen_like.application.checks.progress.lag import GroupLag, group_lags, lagging_readers, unread_input
+from jepsen_like.application.checks.progress.lag import GroupLag, group_lags, lagging_readers, unfinished_count, unread_input
 from jepsen_like.application.checks.progress.readings import readings_of
 from jepsen_like.application.checks.progress.silent_consumers import silent_consumers
 from jepsen_like.application.checks.progress.silent_producers import silent_producers
 from jepsen_like.application.logs import Logs
 from jepsen_like.application.observations import Observations
 
-__all__ = ["Backlog", "GroupLag", "backlogs", "group_lags", "is_stuck", "stuck_after_s"]
+__all__ = ["Backlog", "GroupLag", "backlogs", "group_lags", "is_stuck", "stuck_after_s", "unfinished_count"]
 
 
 def backlogs(seen: Observations, logs: Logs) -> list[Backlog]:

@@ -44,6 +44,12 @@ def group_lags(seen: Observations, logs: Logs) -> list[GroupLag]:
     return lags
 
 
+def unfinished_count(seen: Observations, logs: Logs) -> int:
+    """Returns the records that the groups have not committed. For a group that never commits, they are those that it has not fetched."""
+    committing_groups = {commit.group for commit in logs.commits}
+    return sum(lag.uncommitted if lag.group in committing_groups else lag.unfetched for lag in group_lags(seen, logs))
+
+
 def lagging_readers(seen: Observations, logs: Logs, readings: Sequence[Reading]) -> Iterator[Backlog]:
     """Yields a backlog for each partition whose reader runs, but has not caught up."""
     topics = clients.topics_read(seen)

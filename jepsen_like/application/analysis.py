@@ -101,7 +101,7 @@ class _Analysis:
             clients=clients,
             faults=evidence.tested,
             tested=list(tested_texts(self._logs, evidence.tested, ending.pipeline, self._comparison)),
-            untested=[*untested_texts(seen, self._logs, evidence.tested, self._traces), *ending.untested],
+            untested=[*untested_texts(seen, self._logs, evidence.tested, self._traces, is_verified=ending.is_verified), *ending.untested],
             lags=self._state.lags,
             doubts=self._doubts,
             start_s=seen.start_s,

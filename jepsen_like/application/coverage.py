@@ -33,7 +33,7 @@ def tested_texts(logs: Logs, tested: _Tested, pipeline: Pipeline | None, compari
         yield "An aborted transaction."
 
 
-def untested_texts(seen: Observations, logs: Logs, tested: _Tested, traces: Traces | None) -> Iterator[str]:
+def untested_texts(seen: Observations, logs: Logs, tested: _Tested, traces: Traces | None, *, is_verified: bool) -> Iterator[str]:
     """Yields a sentence for each thing that the run has not tested."""
     if not seen.faults:
         yield "Any fault, because none was injected."
@@ -41,7 +41,7 @@ def untested_texts(seen: Observations, logs: Logs, tested: _Tested, traces: Trac
     yield from _idle_clients(seen, tested)
     if traces is not None:
         yield from _unchecked_outputs(traces)
-    elif seen.deliveries:
+    elif seen.deliveries and not is_verified:
         yield "Whether the fetched records were processed. That needs --input-topic, and --output-topic or --output-command."
     if seen.faults:
         yield from _missing_faults(seen, logs)

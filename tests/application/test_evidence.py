@@ -8,7 +8,7 @@ import pytest
 from jepsen_like.application.checks.progress import GroupLag
 from jepsen_like.application.measuring.measurements import Measurements
 from jepsen_like.application.observations import Client, End, MemberAction, Partition, Process
-from jepsen_like.application.verdict import Criteria, Result
+from jepsen_like.application.verdict import Criteria, Ending, Result
 from raftkafka.base.errors import ErrorCode
 from raftkafka.protocol.api_keys import ApiKey
 from tests.application.build import Run, working
@@ -228,6 +228,32 @@ def test_only_the_pause_itself_excuses_the_exit_of_a_zombie(error: int, exited_s
     run.request(exited_s - 0.5, ApiKey.PRODUCE, error=error)
     run.seen.processes.append(Process(instance=1, at_s=0, until_s=exited_s, end=End.EXITED, exit_code=1, pauses=[(2, 8)]))
     assert run.found() == expected
+
+
+@pytest.mark.parametrize(
+    ("error", "recovers", "is_restarted", "has_crashed"),
+    [
+        (ErrorCode.UNKNOWN_SERVER_ERROR, False, True, False),
+        (ErrorCode.UNKNOWN_SERVER_ERROR, True, True, True),
+        (ErrorCode.UNKNOWN_SERVER_ERROR, False, False, True),
+        (ErrorCode.NOT_ENOUGH_REPLICAS, False, True, True),
+    ],
+)
+def test_application_may_exit_when_the_run_forces_an_abort(error: int, recovers: bool, is_restarted: bool, has_crashed: bool) -> None:
+    run = Run()
+    run.send(11, "a", sequence=0, is_transactional=True, error=error, stored=False)
+    if recovers:
+        run.send(12, "a", sequence=0, is_transactional=True)
+    run.seen.processes.append(Process(instance=1, at_s=0, until_s=14, end=End.EXITED, exit_code=1))
+    if is_restarted:
+        run.seen.processes.append(Process(instance=1, at_s=15))
+    assert ("application-crashed" in run.found()) == has_crashed
+
+
+@pytest.mark.parametrize("is_verified", [False, True])
+def test_run_with_a_verify_command_is_not_told_to_name_an_output(is_verified: bool) -> None:
+    untested = consuming(fetches_until_s=100).verdict(Ending(is_verified=is_verified)).untested
+    assert any("--output-topic" in text for text in untested) != is_verified
 
 
 @pytest.mark.parametrize("codes", [(0,), (1, 1)])

@@ -6,6 +6,7 @@ import signal
 from collections.abc import Iterator
 
 from jepsen_like.application import kinds
+from jepsen_like.application.activity import of_instance
 from jepsen_like.application.findings import Incident, fault_during
 from jepsen_like.application.observations import NORMAL_CODES, End, Observations, Process, Request, error_name
 from jepsen_like.application.thresholds import BEFORE_EXIT_S, FENCED_S, GRACE_S
@@ -34,10 +35,10 @@ def check_processes(seen: Observations) -> Iterator[Incident]:
         if process.end is End.STOPPED:
             yield from _check_shutdown(seen, process)
         elif process.end is End.EXITED and not process.may_fail and not is_fenced_zombie(seen, process):
-            if process.exit_code:
-                yield from _check_crash(seen, process, process.exit_code)
-            else:
+            if not process.exit_code:
                 yield from _check_successful_exit(seen, process)
+            elif not _was_restarted_after_forced_abort(seen, process):
+                yield from _check_crash(seen, process, process.exit_code)
 
 
 def has_just_resumed(process: Process) -> bool:
@@ -55,6 +56,22 @@ def is_fenced_zombie(seen: Observations, process: Process) -> bool:
         return True
     failed = _last_failed_request(seen, process)
     return failed is not None and failed.error in _FENCING_CODES
+
+
+def _was_restarted_after_forced_abort(seen: Observations, process: Process) -> bool:
+    """Whether a process failed because its last transaction got an error that no client can retry, and was then restarted.
+
+    The run injects that error to make a transaction abort. Exiting is a correct reaction, and it is the default of Kafka Streams.
+    """
+    if not any(other.instance == process.instance and other.at_s > process.at_s for other in seen.processes):
+        return False
+    sends = [send for send in of_instance(seen, process.instance, seen.sends) if process.at_s <= send.at_s <= process.until_s]
+    rejected = [send for send in sends if send.header.is_transactional and send.error == ErrorCode.UNKNOWN_SERVER_ERROR]
+    if not rejected:
+        return False
+    last = rejected[-1]
+    # Batches for other partitions may still be in flight, so only this partition shows that the process has recovered.
+    return not any(send.partition == last.partition and send.at_s > last.at_s and send.is_acknowledged for send in sends)
 
 
 def _check_crash(seen: Observations, process: Process, exit_code: int) -> Iterator[Incident]:

@@ -58,6 +58,15 @@ def test_run_waits_long_enough_to_call_an_input_lost(run: Run, output_delay_s: f
     assert causes(verdict(run)) == {"input-lost committed-before-processing": 1}
 
 
+@pytest.mark.parametrize(("created_s", "cause"), [(21.9, "committed-before-acknowledgement"), (22.1, "committed-before-processing")])
+def test_timestamp_tells_a_missing_flush_from_a_commit_that_came_first(run: Run, created_s: float, cause: str) -> None:
+    write(run, 21, A, B, C)
+    run.commit(22, 4)
+    write(run, 22.5, D, created_s=[created_s], stored=False, responds=False)
+    run.restart(23)
+    assert causes(verdict(run)) == {f"input-lost {cause}": 1}
+
+
 def test_output_with_a_reused_sequence_is_lost_although_it_was_acknowledged(run: Run) -> None:
     write(run, 21, A, B, sequence=0)
     write(run, 21.2, C, sequence=2, responds=False)

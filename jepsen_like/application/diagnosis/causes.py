@@ -122,6 +122,9 @@ class Diagnosis:
             return kinds.NEVER_COMMITTED
         if sends[-1].header.is_transactional:
             return kinds.OUTPUT_ABORTED
+        if history.commit is not None and _created_s(sends[0]) > history.commit.at_s:
+            # Waiting for acknowledgements would not help, because the producer did not have the record yet at the commit.
+            return kinds.PARTIAL_OUTPUT if history.fed.id in self._traces.appearances else kinds.COMMITTED_BEFORE_PROCESSING
         return kinds.COMMITTED_BEFORE_ACKNOWLEDGEMENT if self._seen.inputs else kinds.ACCEPTED_BEFORE_ACKNOWLEDGEMENT
 
     def _why_untraced_input_is_lost(self, history: History) -> Cause:
@@ -248,3 +251,8 @@ def _parked_inputs(seen: Observations, logs: Logs, traces: Traces, ids: Sequence
         if len(in_topic) < len(traces.fed) / 2:
             parked.update({record_id: reader.stored(record_id, logs)[0].send for record_id in ids if record_id in in_topic})
     return parked
+
+
+def _created_s(send: Send) -> float:
+    """Returns when the application gave the first record of a batch to its producer, unless it chose that record's timestamp itself."""
+    return send.header.base_timestamp / 1000

@@ -146,7 +146,7 @@ class Aim:
         if self._await(moments.has_committed_without_output, self._commit_chance_s if has_measured_commits else self._timeout_s):
             return True
         # The application was right not to commit, and the run has waited for long enough to know that.
-        self.deviation = "while its output was held back, because it did not commit without the output"
+        self.deviation = "while its output was held back, during which it did not commit"
         return has_measured_commits and not self._fault.cancelled.is_set()
 
     def _await_handler(self) -> bool:

@@ -112,6 +112,13 @@ def test_drain_ends_if_the_backlog_consists_of_dropped_inputs() -> None:
     assert not meter.is_draining
 
 
+def test_batch_that_arrives_just_after_a_drain_has_begun_counts_for_the_rate() -> None:
+    meter = RateMeter()
+    for at_s, accepted, done in ((1, 40, 10), (5, 200, 20), (6, 202, 190), (9, 206, 190), (11, 208, 208)):
+        meter.observe(Progress(at_s, accepted, done), input_per_s=1.5)
+    assert meter.sustained_per_s > 40
+
+
 def test_file_lasts_three_times_as_long_as_the_faults_were_expected_to(monkeypatch: pytest.MonkeyPatch) -> None:
     now_s = 0.0
     monkeypatch.setattr("jepsen_like.application.running.pacer.time", SimpleNamespace(time=lambda: now_s))

@@ -64,10 +64,10 @@ class RateMeter:
         assert self._drain_start is not None and self._lowest is not None and self.sustained_per_s is not None
         if progress.backlog < self._lowest.backlog:
             self._lowest = progress
-            # A stall, such as a rebalance, looks like a low rate at first. The application then works off its backlog much faster.
-            has_full_window = progress.at_s - self._drain_start.at_s >= RATE_WINDOW_S
-            if has_full_window or is_backlog_small:
-                self.sustained_per_s = max(self.sustained_per_s, _rate(self._drain_start, progress))
+        # A stall, such as a rebalance, looks like a low rate at first. The application then works off its backlog much faster.
+        has_full_window = progress.at_s - self._drain_start.at_s >= RATE_WINDOW_S
+        if has_full_window or is_backlog_small:
+            self.sustained_per_s = max(self.sustained_per_s, _rate(self._drain_start, progress))
         # A backlog that stops shrinking consists of inputs that the application has dropped.
         has_stopped_shrinking = progress.at_s - self._lowest.at_s > DRAIN_PATIENCE_S
         if is_backlog_small or has_stopped_shrinking:

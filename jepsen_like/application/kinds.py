@@ -138,6 +138,12 @@ REPROCESSED = _repeated(
     "before a rebalance, or make the write idempotent by the id.",
     "offsets-in-transaction",
 )
+KEPT_AFTER_ABORT = _repeated(
+    "kept-after-abort",
+    "kept in memory after a failed transaction",
+    "The application fetched the input again, but it still had the result of its first attempt. After a failed transaction or a rebalance, "
+    "discard all buffers and state that are not committed, and resume at the offsets that the coordinator returns.",
+)
 WRITTEN_BY_ZOMBIE = _repeated(
     "zombie",
     "written by a zombie",

@@ -67,6 +67,16 @@ def test_timestamp_tells_a_missing_flush_from_a_commit_that_came_first(run: Run,
     assert causes(verdict(run)) == {f"input-lost {cause}": 1}
 
 
+def test_repeat_within_transactions_is_blamed_on_what_survived_an_abort(run: Run) -> None:
+    write(run, 21, D, sequence=0, is_transactional=True)
+    run.end_transaction(21.1, commits=False)
+    run.fetch(22, 3, 4)
+    write(run, 23, A, B, C, D, D, sequence=1, is_transactional=True)
+    run.commit(23.1, 4, is_transactional=True)
+    run.end_transaction(23.2, commits=True)
+    assert causes(verdict(run, ONCE)) == {"input-repeated kept-after-abort": 1}
+
+
 def test_output_with_a_reused_sequence_is_lost_although_it_was_acknowledged(run: Run) -> None:
     write(run, 21, A, B, sequence=0)
     write(run, 21.2, C, sequence=2, responds=False)

@@ -50,7 +50,7 @@ APPLICATIONS = {
         Application("flush-timeout", "confluent-kafka", "input-lost", "committed-before-acknowledgement"),
         Application("dead-poll-loop", "confluent-kafka", "stopped-working"),
         Application("half-fan-out", "confluent-kafka", "input-lost", "partial-output"),
-        Application("repeats-in-record", "confluent-kafka", "input-repeated"),
+        Application("repeats-in-record", "confluent-kafka", "input-repeated", "kept-after-abort"),
         Application("restore-consumer", "confluent-kafka", "input-lost", "output-aborted"),
         Application("delayed-outbox", "confluent-kafka", "input-lost", "committed-before-processing"),
         Application("two-outputs", "confluent-kafka", "input-lost"),

@@ -171,6 +171,8 @@ class Diagnosis:
         sends = [attempt.send for attempt in history.attempts if self._logs.is_stored(attempt.send)]
         if (paused_s := self._zombie_paused_s(history, sends)) is not None:
             return self._cause(kinds.WRITTEN_BY_ZOMBIE, paused_s)
+        if self._was_rewound_in_transactions(history, sends):
+            return self._cause(kinds.KEPT_AFTER_ABORT, history.deliveries[0].at_s, history.deliveries[-1].at_s)
         if len(sends) > 1 and len(self._writers(sends)) == 1:
             was_fetched_between = any(sends[0].at_s < delivery.at_s < sends[-1].at_s for delivery in history.deliveries)
             if not was_fetched_between:
@@ -182,6 +184,17 @@ class Diagnosis:
         if not history.inputs and self._traces.pipeline.input.has_duplicates:
             return Cause(kinds.INPUT_DUPLICATED, None)
         return self._cause(kinds.WRITTEN_AGAIN, history.fed_s)
+
+    def _was_rewound_in_transactions(self, history: History, sends: Sequence[Send]) -> bool:
+        """Whether one process fetched an input twice, and wrote all of its output and its offset in transactions.
+
+        The brokers then remove whatever an abort has left in the log, so a repeat must come from the process's memory.
+        """
+        if history.commit is None or not history.commit.is_transactional or not all(send.header.is_transactional for send in sends):
+            return False
+        writers = self._writers(sends)
+        readers = [self._seen.process_of(delivery.client, delivery.at_s) for delivery in history.deliveries]
+        return len(writers) == 1 and readers.count(writers.pop()) > 1
 
     def _writers(self, sends: Sequence[Send]) -> set[Process]:
         return {self._seen.process_of(send.client, send.at_s) for send in sends}

@@ -57,7 +57,7 @@ print(connection.getresponse().read().decode())
 
 def run_service(directory: Path, *arguments: str, delay_s: float = 0):
     (directory / "service.py").write_text(SERVICE)
-    (directory / "plan").write_text("0 ms +1000 inject-error all error=NOT_ENOUGH_REPLICAS times=1\n")
+    (directory / "plan").write_text("0 ms +4000 inject-error all api=Fetch error=NOT_LEADER_OR_FOLLOWER times=1\n")
     service = shlex.join([sys.executable, str(directory / "service.py"), str(delay_s)])
     read = shlex.join([sys.executable, "-c", READ])
     common = ("--input-topic", "orders", "--output-command", read, "--plan", str(directory / "plan"))

@@ -93,6 +93,14 @@ def test_service_that_keeps_up_gets_the_default_rate(service) -> None:
     assert (pacer.records_per_s, pacer.meter.is_keeping_up) == (DEFAULT_PER_S, True)
 
 
+def test_service_that_delays_most_of_its_outputs_is_not_starved() -> None:
+    def service(now_s: float, fed: list[float], done: int) -> int:
+        return sum(number % 5 == 0 or at_s <= now_s - 10 for number, at_s in enumerate(fed))
+
+    pacer, _ = simulate(service)
+    assert pacer.records_per_s > DEFAULT_PER_S / 3
+
+
 def test_slow_service_gets_less_than_it_sustains_and_works_off_its_backlog() -> None:
     pacer, backlog = simulate(lambda now_s, fed, done: done + 1)
     assert (pacer.meter.sustained_per_s, pacer.records_per_s, backlog) == (4, 2.4, 0)

@@ -24,7 +24,10 @@ class Progress(NamedTuple):
 
 
 class RateMeter:
-    """Watches the progress. When the application falls behind, the meter `is_draining` until the backlog is worked off."""
+    """Watches the progress. When the application falls behind, the meter `is_draining` until the backlog is worked off.
+
+    That happens at most once. A delayed output falls behind for a while whenever the rate rises, so each new round would lower it.
+    """
 
     def __init__(self) -> None:
         self.sustained_per_s: float | None = None
@@ -44,16 +47,15 @@ class RateMeter:
         is_backlog_small = progress.backlog <= max(1.0, SMALL_BACKLOG_S * input_per_s)
         if self.is_draining:
             self._observe_drain(progress, is_backlog_small)
-        elif progress.done > (self._advances[-1].done if self._advances else 0):
+        elif self.sustained_per_s is None and progress.done > (self._advances[-1].done if self._advances else 0):
             self._observe_advance(progress, is_backlog_small)
 
     def _observe_advance(self, progress: Progress, is_backlog_small: bool) -> None:
-        earlier = [advance for advance in self._advances if advance.at_s <= progress.at_s - RATE_WINDOW_S]
+        start = self._window_start(progress)
         self._advances.append(progress)
-        if is_backlog_small or not earlier:
+        if is_backlog_small or start is None:
             self.is_keeping_up = is_backlog_small
             return
-        start = earlier[-1]
         self.is_keeping_up = progress.done - start.done >= KEEPING_UP_SHARE * (progress.accepted - start.accepted)
         if not self.is_keeping_up:
             self.sustained_per_s = _rate(start, progress)
@@ -64,16 +66,22 @@ class RateMeter:
         assert self._drain_start is not None and self._lowest is not None and self.sustained_per_s is not None
         if progress.backlog < self._lowest.backlog:
             self._lowest = progress
-        # A stall, such as a rebalance, looks like a low rate at first. The application then works off its backlog much faster.
-        has_full_window = progress.at_s - self._drain_start.at_s >= RATE_WINDOW_S
-        if has_full_window or is_backlog_small:
+        # A stall, or a delay of only some of the outputs, looks like a low rate at first. So the best window of the drain counts.
+        if progress.done > self._advances[-1].done:
+            if (start := self._window_start(progress)) is not None:
+                self.sustained_per_s = max(self.sustained_per_s, _rate(start, progress))
+            self._advances.append(progress)
+        if is_backlog_small or progress.at_s - self._drain_start.at_s >= RATE_WINDOW_S:
             self.sustained_per_s = max(self.sustained_per_s, _rate(self._drain_start, progress))
         # A backlog that stops shrinking consists of inputs that the application has dropped.
         has_stopped_shrinking = progress.at_s - self._lowest.at_s > DRAIN_PATIENCE_S
         if is_backlog_small or has_stopped_shrinking:
             self._drain_start = None
-            self._advances = [progress]
             self.is_keeping_up = True
+
+    def _window_start(self, end: Progress) -> Progress | None:
+        """Returns the latest advance that is at least a window before another one."""
+        return next((advance for advance in reversed(self._advances) if advance.at_s <= end.at_s - RATE_WINDOW_S), None)
 
 
 def _rate(start: Progress, end: Progress) -> float:

@@ -16,8 +16,6 @@ from raftkafka.base.rules import Rule
 from tests.raft.invariants import Violation
 from tests.raft.simulation import run_seed
 
-pytestmark = pytest.mark.essential
-
 SEEDS = int(os.environ.get("RAFT_SEEDS", "20"))
 QUICK_SEEDS = 2
 SEEDS_TO_CATCH_A_MUTANT = 40

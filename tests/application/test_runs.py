@@ -57,7 +57,7 @@ def errors_of(report: dict[str, Any]) -> dict[tuple[str | None, str], dict[str, 
 
 
 @pytest.mark.cluster
-@pytest.mark.long
+@pytest.mark.essential
 def test_example_service_is_reported_for_its_three_mistakes(tmp_path: Path) -> None:
     done = chaos(tmp_path, "--run", example("service.py"), "--time", "8")
     assert done.returncode == 1, done.stdout + done.stderr

@@ -73,7 +73,7 @@ EXAMPLES = {
         Example("protobuf", install_requirements, "input-lost", "committed-before-acknowledgement"),
         Example("spring", build_with_maven, "input-lost", "committed-before-acknowledgement"),
         Example("streams", build_with_maven, "verify-failed"),
-        Example("connect", build_connect, "input-lost", "committed-before-output"),
+        Example("connect", build_connect, "input-lost", "committed-before-processing"),
     )
 }
 

@@ -117,6 +117,15 @@ def test_kill_command_ends_a_container_that_the_run_command_has_left_behind(tmp_
     assert not engine.containers["app-1"].is_running
 
 
+def test_container_with_another_name_is_ended_through_its_client(tmp_path: Path, engine: Engine) -> None:
+    with launched(tmp_path, "--run", ATTACHED, "--container", "misspelled") as run:
+        instance = started(run)
+        container = running(engine)
+        with pytest.raises(ControlError, match="No such container: misspelled"):
+            instance.kill()
+    assert not container.is_running
+
+
 def test_instance_keeps_running_if_its_commands_fail(tmp_path: Path) -> None:
     failing = [f"--{action}-command=echo no such service; exit 4" for action in ("kill", "stop", "pause", "resume")]
     with launched(tmp_path, "--run", "sleep 600", *failing) as run:

@@ -109,6 +109,8 @@ class CommandControl:
             if not (self._is_down or has_failed):
                 self.kill()
         except ControlError:
+            # An attached client, such as `docker run`, passes SIGTERM on to its container.
+            self.command.stop(grace_s=GRACE_S)
             if exit_code is None and self._remove is None:
                 raise
         finally:

@@ -120,7 +120,7 @@ def test_apache_console_clients_are_judged_by_their_settings(tmp_path: Path) -> 
 @pytest.mark.parametrize(
     ("arguments", "exit_code", "text"),
     [
-        (["--run", "true"], 3, "UNKNOWN. No client produced or fetched"),
+        (["--run", "true"], 3, "UNKNOWN. No client produced or fetched.*must stay in the foreground"),
         (["--run", "echo no database; exit 5"], 3, "(?s)The end of application.log:\\s+no database.*UNKNOWN. Before any fault.* code 5"),
         (["--run", "true", "--verify", "exit 4"], 3, "(?i)verify.*was not completed"),
         (["--run", "echo bind: Address already in use; exit 1"], 3, "UNKNOWN.*A port is in use.*--env"),

@@ -12,12 +12,16 @@ from jepsen_like.application.checks.evidence import why_no_records
 from jepsen_like.application.checks.losses import in_other_topics
 from jepsen_like.application.logs import Logs
 from jepsen_like.application.measuring.setup_problems import SetupProblem, Symptom
-from jepsen_like.application.observations import Observations
+from jepsen_like.application.observations import End, Observations
 from jepsen_like.application.outputs.topics import SentRecord
 from jepsen_like.application.pipeline import Traces
 
 _BOOTSTRAP_ADVICE = (
     "The application must connect to KAFKA_BOOTSTRAP_SERVERS. If it reads another variable, set that with --env 'NAME={bootstrap}'."
+)
+_DETACHED_ADVICE = (
+    "The --run command must stay in the foreground while the application runs. If it starts a container with -d, give the container's "
+    "name with --container."
 )
 _FORMAT_ADVICE = (
     "The application seems to reject the input's format. Change it with --input-template and --input-header, or use --input-command."
@@ -57,6 +61,8 @@ def with_advice(problem: SetupProblem, seen: Observations, logs: Logs, traces: T
     match problem.symptom:
         case Symptom.EXITED:
             advice = _advice_from_log(problem.log)
+        case Symptom.NO_REQUEST if seen.processes and all(process.end is End.EXITED for process in seen.processes):
+            advice = _advice_from_log(problem.log) or _DETACHED_ADVICE
         case Symptom.NO_REQUEST:
             advice = _advice_from_log(problem.log) or f"{_BOOTSTRAP_ADVICE} If it only starts slowly, raise --start-timeout."
         case Symptom.NO_RECORDS:

@@ -217,11 +217,17 @@ def test_application_in_another_network_namespace_is_checked_from_a_file_and_rep
 @pytest.mark.cluster
 def test_several_seeds_are_summarized_with_the_worst_result(tmp_path: Path) -> None:
     marker = shlex.quote(str(tmp_path / "ran"))
-    done = chaos(tmp_path, *ONE_NODE, "--run", f"mkdir {marker}", "--seed", "4", "--seeds", "2")
-    assert done.returncode == 1, done.stdout + done.stderr
-    assert re.search(r"\n4 +unknown .*\n5 +failed .* application-crashed\n\nFAILED. Of 2 seeds: 1 failed, 1 unknown", done.stdout), (
-        done.stdout
+    (tmp_path / "job.py").write_text(
+        "import os, confluent_kafka\n"
+        "producer = confluent_kafka.Producer({'bootstrap.servers': os.environ['KAFKA_BOOTSTRAP_SERVERS']})\n"
+        "producer.produce('t', 'a')\n"
+        "producer.flush()\n"
     )
+    job = shlex.join([sys.executable, str(tmp_path / "job.py")])
+    done = chaos(tmp_path, *ONE_NODE, "--run", job, "--verify", f"mkdir {marker}", "--seed", "4", "--seeds", "2")
+    assert done.returncode == 1, done.stdout + done.stderr
+    summary = r"\n4 +unknown .*\n5 +failed .* verify-failed\n\nFAILED. Of 2 seeds: 1 failed, 1 unknown"
+    assert re.search(summary, done.stdout), done.stdout
 
 
 def test_make_passes_the_commands_on_unchanged(tmp_path: Path) -> None:

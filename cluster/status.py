@@ -7,6 +7,7 @@ import datetime
 import json
 import sys
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 
 import attrs
@@ -54,6 +55,7 @@ def describe(layout: ClusterLayout, snapshot: Snapshot, *, everything: bool = Fa
         paragraphs += [
             quorum_line(view),
             partitions_report(confirmed, everything=everything, has_deleted_logs=bool(snapshot.findings.deleted_logs)),
+            _silent_leaders_report(snapshot),
             waiting_report(view.partitions),
             offline_logs_report(layout, view),
         ]
@@ -112,6 +114,15 @@ def _no_controller_report(layout: ClusterLayout, snapshot: Snapshot) -> str:
         problem = "No node responds that reaches an active controller."
     partitions = counted(len(snapshot.partitions), "partition") if snapshot.has_metadata else "the partitions"
     return f"{problem}\nThe leaders and ISRs of {partitions} are unknown. {logs}"
+
+
+def _silent_leaders_report(snapshot: Snapshot) -> str:
+    """Explains the partitions that are offline although the controller has a leader for them."""
+    counts = Counter(partition.metadata.leader_id for partition in snapshot.partitions if partition.has_silent_leader)
+    return "\n".join(
+        f"Node {node_id} does not respond to clients, but is still the leader of {counted(count, 'partition')}."
+        for node_id, count in sorted(counts.items())
+    )
 
 
 def _folder_reports(snapshot: Snapshot) -> Iterator[str]:

@@ -63,7 +63,9 @@ class PartitionSnapshot:
     """The last known metadata. Its leader and its ISR may be stale, and may name nodes that have failed."""
     state: PartitionState
     leader_id: int
-    """The confirmed leader, or -1."""
+    """The confirmed leader, or -1. An offline partition has none."""
+    has_silent_leader: bool
+    """Whether the partition is offline only because its leader does not respond. That leader may still replicate."""
     replicas: tuple[ReplicaState, ...]
     """The state of each replica, in the order of `metadata.replicas`."""
     min_isr: int | None
@@ -84,8 +86,8 @@ class PartitionSnapshot:
 
     @property
     def is_fully_replicated(self) -> bool:
-        """Whether the partition has a confirmed leader, and every replica is confirmed to be in sync."""
-        return self.leader_id >= 0 and self.is_under_replicated is False
+        """Whether the partition has a leader, and every replica is confirmed to be in sync. Clients need not reach the leader."""
+        return (self.leader_id >= 0 or self.has_silent_leader) and self.is_under_replicated is False
 
     def confirmed(self) -> PartitionView:
         """Returns the metadata with only the confirmed leader and in-sync replicas."""
@@ -155,11 +157,13 @@ def _partition(metadata: PartitionView, circumstances: Circumstances) -> Partiti
     replicas = tuple(_replica_state(node_id, metadata, circumstances) for node_id in metadata.replicas)
     configured = circumstances.min_isr.get(metadata.topic)
     min_isr = None if configured is None else min(configured, len(replicas))
-    is_leader_confirmed = circumstances.is_current and metadata.leader_id not in circumstances.failed
+    has_leader = circumstances.is_current and metadata.leader_id >= 0 and metadata.leader_id not in circumstances.failed
+    is_leader_serving = metadata.leader_id in circumstances.serving
     return PartitionSnapshot(
         metadata=metadata,
         state=_partition_state(metadata, circumstances, in_sync=replicas.count(ReplicaState.IN_SYNC), min_isr=min_isr),
-        leader_id=metadata.leader_id if is_leader_confirmed else -1,
+        leader_id=metadata.leader_id if has_leader and is_leader_serving else -1,
+        has_silent_leader=has_leader and not is_leader_serving,
         replicas=replicas,
         min_isr=min_isr,
     )

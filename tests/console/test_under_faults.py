@@ -245,6 +245,7 @@ def test_leader_that_clients_cannot_reach_makes_only_its_own_numbers_unknown(clu
             expect(page.locator("td.number")).to_have_text(["≥ 2", "≥ 2"])
             metrics = cold("/metrics")
             assert (samples(metrics, "consumergroup_lag"), samples(metrics, "consumergroup_lag_sum")) == (["1"] * 4, [])
+            assert re.findall(r'partition_leader{topic="orders".* (\S+)', metrics) == ["-1", "2", "3"]
             page.locator("td a").first.click()
             expect(page.locator('td[data-label="Lag (records)"]')).to_have_text(["–", "1", "1"])
             assert json.loads(cold("/api/transactions"))["incomplete"] is True

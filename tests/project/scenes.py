@@ -30,6 +30,8 @@ class Scene:
     partitions: tuple[PartitionView, ...] = (partition(0, 2), partition(1, 2), partition(2, 3))
     down: frozenset[int] = frozenset()
     paused: frozenset[int] = frozenset()
+    silent: frozenset[int] = frozenset()
+    """The nodes that replicate, but do not respond to clients."""
     cuts: frozenset[frozenset[int]] = frozenset()
     fenced: frozenset[int] = frozenset()
     stale: tuple[int, Scene] | None = None
@@ -71,7 +73,7 @@ class Scene:
         return attrs.evolve(report, roles=BOTH_ROLES, process=process, cut=cut, has_fault_file=bool(cut))
 
     def _responses(self, node_id: int) -> NodeResponses:
-        if node_id in self.down:
+        if node_id in self.down | self.silent:
             return NodeResponses()
         if self.stale is not None and self.stale[0] == node_id:
             return NodeResponses(accepts_connections=True, partitions=self.stale[1].partitions)

@@ -75,6 +75,14 @@ def test_only_replica_on_the_last_running_node_is_unknown() -> None:
     assert (only.state, only.is_under_replicated) == (PartitionState.UNKNOWN, None)
 
 
+def test_leader_that_does_not_respond_is_not_confirmed_although_its_replicas_are_in_sync() -> None:
+    snapshot = attrs.evolve(HEALTHY, silent=frozenset({2})).snapshot()
+    offline = (PartitionState.OFFLINE, -1)
+    assert [(each.state, each.leader_id) for each in snapshot.partitions] == [offline, offline, (PartitionState.HEALTHY, 3)]
+    assert snapshot.health is Health.UNHEALTHY
+    assert snapshot.is_in_sync, "tests call `wait_until_healthy` while clients are isolated"
+
+
 def test_empty_metadata_without_a_controller_does_not_prove_that_there_are_no_topics() -> None:
     assert not attrs.evolve(HEALTHY.kill(2, 3), partitions=()).snapshot().has_metadata
     assert attrs.evolve(HEALTHY, partitions=()).snapshot().health is Health.HEALTHY

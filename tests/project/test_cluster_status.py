@@ -169,3 +169,9 @@ def test_watch_with_json_prints_one_line_per_update(layout: ClusterLayout) -> No
     text, code = watched("--json", until='{"cluster": "other", "well": false, "view": null}\r\n', times=3)
     assert code == 0
     assert text.replace("^C", "").replace('{"cluster": "other", "well": false, "view": null}\r\n', "") == ""
+
+
+def test_partitions_of_a_leader_that_does_not_respond_are_offline(layout: ClusterLayout) -> None:
+    text = describe(layout, attrs.evolve(HEALTHY, silent=frozenset({2})).snapshot()).text
+    assert "3 partitions: node 3 leads 1\nunhealthy partitions: 2 offline" in text
+    assert "Node 2 does not respond to clients, but is still the leader of 2 partitions." in text

@@ -18,13 +18,13 @@ from pathlib import Path
 from raftkafka.cluster.faults.active_fault import POLL_S, STEP_TIMEOUT_S
 from raftkafka.cluster.faults.injector import RECOVERY_TIMEOUT_S, Injector
 from raftkafka.cluster.faults.journal import Entry, Journal, RecordedFault, Undo
-from raftkafka.cluster.faults.topic_restore import restore_topics
+from raftkafka.cluster.faults.topic_restore import await_reassignments, restore_topics
 from raftkafka.cluster.hints import advise, listed
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.metadata_damage import can_elect_leader
 from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.process_table import is_paused
-from raftkafka.cluster.processes import finish_shutdowns
+from raftkafka.cluster.processes import ProcessState, finish_shutdowns, process_state
 from raftkafka.cluster.waiting import poll_until
 
 INJECTOR_TIMEOUT_S = 2 * STEP_TIMEOUT_S
@@ -125,17 +125,34 @@ def _restore_topics(nodes: Nodes, undo: Undo) -> str:
         return ""
     changes = [f"{config.key}={config.injected} of topic {config.topic}" for config in undo.configs]
     changes += [f"the replicas of {listed([str(each.id) for each in undo.replicas])}"] if undo.replicas else []
-    name = nodes.layout.name
     failure = f"Cannot restore {' and '.join(changes)}"
-    if not can_elect_leader(nodes.layout, nodes.running()):
-        paused = [node_id for node_id in nodes.pids() if nodes.node(node_id) not in nodes.running()]
-        remedy = advise(name, "resume", NODE=paused[0]) if paused else advise(name, "cluster")
-        return f"{failure} without a majority of the controllers. Run `{remedy}`, and then `{advise(name, 'heal')}` again."
+    running = nodes.running()
+    if not can_elect_leader(nodes.layout, running):
+        return f"{failure} without a majority of the controllers. {_retry_advice(nodes)}"
+    halted = frozenset(nodes.node_ids).difference(node.node_id for node in running)
+    injector = Injector(nodes)
     try:
-        restore_topics(Injector(nodes), undo)
+        restore_topics(injector, undo)
+        pending = await_reassignments(injector, undo, halted=halted, timeout_s=RECOVERY_TIMEOUT_S)
     except ClusterError as error:
-        return f"{failure}: {error} `{advise(name, 'heal')}` tries again."
+        return f"{failure}: {error} {_retry_advice(nodes)}"
+    if pending:
+        partitions = listed([str(partition) for partition in pending])
+        return f"The reassignment of {partitions} back to the original replicas is still pending. {_retry_advice(nodes)}"
     return ""
+
+
+def _retry_advice(nodes: Nodes) -> str:
+    """Names the commands that bring back every node that is paused or down, and then `heal`."""
+    name = nodes.layout.name
+    states = {node.node_id: process_state(node) for node in nodes.layout.nodes}
+    commands = [advise(name, "resume", NODE=node_id) for node_id, state in states.items() if state is ProcessState.PAUSED]
+    stopped = [node_id for node_id, state in states.items() if state is ProcessState.STOPPED]
+    if stopped:
+        commands.append(advise(name, "start", NODE=stopped[0]) if len(stopped) == 1 else advise(name, "cluster"))
+    if not commands:
+        return f"`{advise(name, 'heal')}` tries again."
+    return f"Run `{' && '.join(commands)}`, and then `{advise(name, 'heal')}` again."
 
 
 def _unresponsive_injector(nodes: Nodes, fault: RecordedFault) -> str:

@@ -6,6 +6,7 @@ import time
 from collections.abc import Awaitable, Callable, Collection
 from typing import TYPE_CHECKING, Protocol, TypeVar
 
+from raftkafka.base.ids import TopicPartition
 from raftkafka.cluster.faults.active_fault import POLL_S, STEP_TIMEOUT_S
 from raftkafka.cluster.faults.journal import OriginalConfig, OriginalReplicas, Undo
 from raftkafka.cluster.layout import ClusterError
@@ -39,6 +40,25 @@ def restore_topics(cluster: Admin, undo: Undo) -> None:
             if time.monotonic() > deadline:
                 raise
             time.sleep(POLL_S)
+
+
+def await_reassignments(cluster: Admin, undo: Undo, *, halted: frozenset[int], timeout_s: float) -> list[TopicPartition]:
+    """Waits for the reassignments that `restore_topics` has started, and returns the partitions whose reassignment is still pending.
+
+    It does not wait if one of them needs a node that is `halted`.
+    """
+    from raftkafka.cluster import leadership
+
+    deadline = time.monotonic() + timeout_s
+    restored = {(original.topic_id, original.partition) for original in undo.replicas}
+    while restored:
+        ongoing = cluster.admin(leadership.ongoing_reassignments)
+        pending = [each for each in cluster.view().partitions if each.id in ongoing and (each.topic_id.hex(), each.partition) in restored]
+        is_blocked = any(halted.issuperset(each.awaited) or halted.intersection(ongoing[each.id].adding_replicas) for each in pending)
+        if not pending or is_blocked or time.monotonic() > deadline:
+            return [each.id for each in pending]
+        time.sleep(POLL_S)
+    return []
 
 
 def _restore_once(cluster: Admin, undo: Undo) -> None:

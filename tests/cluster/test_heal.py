@@ -244,6 +244,24 @@ def test_node_that_the_user_has_paused_stays_paused(folder: LocalFolder, capsys:
     assert folder.run("resume", "--node", "2") == 0
 
 
+def test_record_is_kept_while_the_reassignment_back_waits_for_a_node(folder: LocalFolder, capsys: pytest.CaptureFixture[str]) -> None:
+    create_topic(folder, "solo", replicas=1)
+    (original,) = replicas_of(folder, "solo")
+    abandon(folder, "reassign leader:solo:0")
+    wait_until(lambda: original not in replicas_of(folder, "solo"), what="the end of the reassignment")
+    (holder,) = replicas_of(folder, "solo")
+    assert folder.run("kill", "--node", str(holder)) == 0
+    status = folder.run("heal")
+    error = capsys.readouterr().err
+    records = recorded_faults(folder.directory)
+    assert folder.run("start", "--node", str(holder)) == 0
+    assert (status, len(records)) == (1, 1)
+    assert re.search(rf"reassignment of solo-0 .* is still pending.* Run `.*start (NODE=|--node ){holder}.*heal", error)
+    assert folder.run("heal") == 0
+    wait_until(lambda: replicas_of(folder, "solo") == (original,), what="the original replica")
+    trio.run(topics.delete, folder.layout(), "solo")
+
+
 def test_topic_that_was_created_again_is_left_alone(folder: LocalFolder) -> None:
     create_topic(folder, "again")
     abandon(folder, "reassign leader:again:0")

@@ -1,5 +1,5 @@
 # The entry point for everyday tasks. `make help` lists the targets, and README.md has examples.
-# Variables: NODES PORT CONSOLE ADVERTISE SECURE ONLY NAME NODE ROLES THROTTLE KEEP_DATA KILL FORCE A B ONE_WAY DELAY SEED COUNT PROFILE BREAK PLAN HTML TIME FAULTS SUT SVG WATCH EXECUTE LESSON SITE AGAINST ROUNDS RAFTKAFKA_INSTALLER RUN VERIFY CONFIG SEEDS FAIL_ON SCENARIO PYTHON TRACE ALL MINUTES PAIRS.
+# Variables: NODES PORT CONSOLE ADVERTISE SECURE ONLY NAME NODE ROLES THROTTLE KEEP_DATA KILL FORCE A B ONE_WAY DELAY SKIP_TOPICS SEED COUNT PROFILE BREAK PLAN HTML TIME FAULTS SUT SVG WATCH EXECUTE LESSON SITE AGAINST ROUNDS RAFTKAFKA_INSTALLER RUN VERIFY CONFIG SEEDS FAIL_ON SCENARIO PYTHON TRACE ALL MINUTES PAIRS.
 
 .DEFAULT_GOAL := help
 SHELL := /bin/bash
@@ -104,8 +104,8 @@ partition: $(VENV)/.runtime ## create a network partition: A=1 B=2,3 | ONE_WAY=1
 	$(if $(A),,$(error A is required: the nodes to isolate. Example: make partition A=1 B=2,3))@$(CLUSTER) partition $(NAMED) \
 		$(call option,A,--from) $(call option,B,--to) $(call flag,ONE_WAY,--one-way) $(call option,DELAY,--delay)
 
-heal: $(VENV)/.runtime ## undo network partitions and all injected faults
-	@$(CLUSTER) heal $(NAMED)
+heal: $(VENV)/.runtime ## undo network partitions and all injected faults | SKIP_TOPICS=1 (leave changed topics for later)
+	@$(CLUSTER) heal $(NAMED) $(call flag,SKIP_TOPICS,--skip-topics)
 
 .PHONY: wipe
 wipe: $(VENV)/.runtime ## stop a node and delete its data: NODE=2 | KILL=1 (SIGKILL) FORCE=1 (even if data is lost)

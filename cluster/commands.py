@@ -311,12 +311,12 @@ def partition(*, name: str, from_ids: Sequence[int], to_ids: Sequence[int], one_
     print(f"{what}: {_joined(from_ids)} {arrow} {_joined(targets)}. `{advise(name, 'heal')}` removes it.")
 
 
-def heal(*, name: str) -> None:
+def heal(*, name: str, skips_topics: bool = False) -> None:
     """Undoes every injected fault. A node that `kill`, `stop` or `pause` has taken out stays so, and is named."""
     from raftkafka.cluster.faults import healing
 
     layout = current_layout(name, connects=bool(recorded_faults(cluster_directory(name))))
-    healing.heal(Nodes(layout), say=print)
+    healing.heal(Nodes(layout), say=print, skips_topics=skips_topics)
     print("all network partitions and delays were removed.")
     states = {node.node_id: process_state(node) for node in layout.nodes}
     if set(states.values()) == {ProcessState.STOPPED}:

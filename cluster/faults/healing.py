@@ -31,8 +31,11 @@ INJECTOR_TIMEOUT_S = 2 * STEP_TIMEOUT_S
 """The time that a live injector gets to end its fault. It may have to finish one step, and then to restore a topic."""
 
 
-def heal(nodes: Nodes, *, say: Callable[[str], None]) -> None:
-    """Undoes all faults, and waits for their nodes to recover. Raises `ClusterError` that names each fault that is left."""
+def heal(nodes: Nodes, *, say: Callable[[str], None], skips_topics: bool = False) -> None:
+    """Undoes all faults, and waits for their nodes to recover. Raises `ClusterError` that names each fault that is left.
+
+    With `skips_topics`, the changes to topics stay recorded for a later call, and are no error.
+    """
     journal = Journal(nodes.layout.directory)
     faults = journal.faults()
     for fault in faults:
@@ -40,23 +43,29 @@ def heal(nodes: Nodes, *, say: Callable[[str], None]) -> None:
             journal.request_end(fault)
     nodes.remove_fault_files()
     problems: dict[Path, str] = {}
+    skipped: set[Path] = set()
     with contextlib.ExitStack() as entries:
         taken = _take_over_or_await(nodes, journal, faults, entries)
         # The newest fault comes first, because it may have recorded the effect of an older one as the original state.
         for fault in sorted(taken, key=lambda fault: fault.path, reverse=True):
+            if skips_topics and fault.undo.changes_topics:
+                skipped.add(fault.path)
+                continue
             problems[fault.path] = fault.problem or _restore_topics(nodes, fault.undo)
             if not problems[fault.path]:
                 taken[fault].delete()
     journal.delete_leftovers()
     failures = []
     for fault in faults:
-        if fault.path.exists():
+        if fault.path in skipped:
+            say(f"left for a later `{advise(nodes.layout.name, 'heal')}`: {fault.text}")
+        elif fault.path.exists():
             failures.append(f"not undone: {fault.text}. {problems.get(fault.path) or _unresponsive_injector(nodes, fault)}")
         else:
             say(f"undone: {fault.text}")
     if failures:
         raise ClusterError("\n".join(failures))
-    for pid in sorted({fault.pid for fault in faults if fault.path not in problems}):
+    for pid in sorted({fault.pid for fault in faults if fault.path not in {*problems, *skipped}}):
         say(f"The injector (pid {pid}) was still running. If its plan has more faults, it continues with them.")
     if faults:
         _await_recovery(nodes, journal, say=say)

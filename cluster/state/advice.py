@@ -15,10 +15,15 @@ class Step:
 
     target: str
     node_id: int | None = None
+    skips_topics: bool = False
+    """Whether a `heal` leaves the changes to topics for a later one."""
 
     def command(self, cluster: str) -> str:
         """Returns the command line for a cluster of this name."""
-        return advise(cluster, self.target, **({} if self.node_id is None else {"NODE": self.node_id}))
+        variables = {} if self.node_id is None else {"NODE": self.node_id}
+        if self.skips_topics:
+            variables["SKIP_TOPICS"] = 1
+        return advise(cluster, self.target, **variables)
 
 
 def recovery_steps(snapshot: Snapshot) -> list[Step]:
@@ -26,14 +31,20 @@ def recovery_steps(snapshot: Snapshot) -> list[Step]:
     if snapshot.health is Health.HEALTHY:
         return []
     findings = snapshot.findings
+    paused = snapshot.ids_of(NodeHealth.PAUSED)
+    stopped = sorted({*snapshot.ids_of(NodeHealth.DOWN), *findings.deleted_logs})
+    # A change to a topic can be undone only when the cluster works again.
+    postpones_topics = findings.has_changed_topics and bool(paused or stopped)
     # A node becomes ready only if it reaches a majority, and a restart does not remove its faults. So the network comes first.
-    steps = [Step("heal")] if snapshot.has_ongoing_faults else []
-    steps += [Step("resume", node_id) for node_id in snapshot.ids_of(NodeHealth.PAUSED)]
+    steps = [Step("heal", skips_topics=postpones_topics)] if snapshot.has_ongoing_faults else []
+    steps += [Step("resume", node_id) for node_id in paused]
     # No node can be started while another one runs without its logs.
     steps += [Step("kill", node_id) for node_id in findings.deleted_logs]
-    steps += _start_steps(snapshot, sorted({*snapshot.ids_of(NodeHealth.DOWN), *findings.deleted_logs}))
-    # A change to a topic can be undone only when the cluster works again.
-    if findings.pending_faults and steps[-1:] != [Step("heal")]:
+    start_steps = _start_steps(snapshot, stopped)
+    steps += start_steps
+    starts_all_nodes = not stopped or (bool(start_steps) and not findings.start_errors)
+    ends_with_heal = starts_all_nodes if postpones_topics else bool(findings.pending_faults)
+    if ends_with_heal and steps[-1:] != [Step("heal")]:
         steps.append(Step("heal"))
     offline_logs = {} if snapshot.view is None else snapshot.view.offline_logs()
     for node in snapshot.nodes:

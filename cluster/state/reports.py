@@ -71,3 +71,5 @@ class FolderFindings:
     """The injected faults whose injector has exited, and which only `cluster heal` will undo."""
     running_faults: tuple[str, ...] = ()
     """The injected faults that a running `cluster inject` will undo."""
+    has_changed_topics: bool = False
+    """Whether one of these faults has changed a topic. `cluster heal` may then fail unless every node is running."""

@@ -139,6 +139,7 @@ def folder_findings(layout: ClusterLayout) -> FolderFindings:
         start_errors=start_errors,
         pending_faults=tuple(fault.text for fault in faults if not fault.is_injector_alive),
         running_faults=tuple(fault.text for fault in faults if fault.is_injector_alive),
+        has_changed_topics=any(fault.undo.changes_topics for fault in faults),
     )
 
 

@@ -35,7 +35,7 @@ COMMANDS: Mapping[str, tuple[str, Mapping[str, str]]] = {
     "scale-in": ("cluster scale-in", _NODE),
     "wipe": ("cluster wipe", {"KILL": "--kill", "FORCE": "--force", **_NODE}),
     "partition": ("cluster partition", {"A": "--from", "B": "--to", **_NAME}),
-    "heal": ("cluster heal", _NAME),
+    "heal": ("cluster heal", {"SKIP_TOPICS": "--skip-topics", **_NAME}),
     "sim": ("sim", {**_SEEDED, "PLAN": "--plan", "HTML": "--html"}),
     "sim-shrink": ("sim-shrink", {**_SEEDED, "PLAN": "--plan"}),
     "sim-many": ("sim-many", _SEEDED),
@@ -46,7 +46,7 @@ COMMANDS: Mapping[str, tuple[str, Mapping[str, str]]] = {
 }
 """Maps each Makefile target to its `raftkafka` command, and each of the target's variables to an option."""
 
-FLAGS = frozenset({"--kill", "--force", "--only"})
+FLAGS = frozenset({"--kill", "--force", "--only", "--skip-topics"})
 """The options that take no value. Their Makefile variables are set to 1."""
 
 

@@ -266,7 +266,10 @@ def partition(name: str, from_ids: list[int], to_ids: list[int], one_way: bool, 
 
 @cluster_group.command("heal")
 @name_option
+@click.option(
+    "--skip-topics", is_flag=True, help="Leave the replicas and configs of topics for a later heal."
+)
 @repeatable
-def heal(name: str) -> None:
+def heal(name: str, skip_topics: bool) -> None:
     """Undo network partitions and all injected faults."""
-    cluster.heal(name=name)
+    cluster.heal(name=name, skips_topics=skip_topics)

@@ -28,6 +28,7 @@ from raftkafka.cluster.layout import ClusterError, NodeLayout
 from raftkafka.cluster.nodes import Nodes, supported_needs
 from raftkafka.cluster.process_table import is_paused
 from raftkafka.cluster.processes import ProcessState, process_state
+from raftkafka.cluster.state.advice import recovery_steps
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.faults.kinds import Runtime, kinds_of
 from raftkafka.faults.parser import parse_fault
@@ -260,6 +261,18 @@ def test_record_is_kept_while_the_reassignment_back_waits_for_a_node(folder: Loc
     assert folder.run("heal") == 0
     wait_until(lambda: replicas_of(folder, "solo") == (original,), what="the original replica")
     trio.run(topics.delete, folder.layout(), "solo")
+
+
+def test_every_advised_command_succeeds_without_a_majority(folder: LocalFolder, capsys: pytest.CaptureFixture[str]) -> None:
+    abandon(folder, "reassign leader:orders:0")
+    assert folder.run("stop", "--node", "2") == 0
+    assert folder.run("pause", "--node", "3") == 0
+    assert folder.run("heal") == 1
+    assert re.search(r"resume (NODE=|--node )3.*start (NODE=|--node )2.*heal", capsys.readouterr().err)
+    assert folder.run("partition", "--from", "2") == 0
+    for step in recovery_steps(Nodes(folder.layout()).snapshot()):
+        node_option = [] if step.node_id is None else ["--node", str(step.node_id)]
+        assert folder.run(step.target, *node_option, *(["--skip-topics"] if step.skips_topics else [])) == 0, step
 
 
 def test_topic_that_was_created_again_is_left_alone(folder: LocalFolder) -> None:

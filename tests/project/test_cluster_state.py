@@ -17,6 +17,7 @@ from raftkafka.cluster.state.snapshot import Health, MetadataAge, derive_snapsho
 from tests.project.scenes import HEALTHY, NODE_IDS, Scene, partition
 
 LINKS = [frozenset(pair) for pair in itertools.combinations(NODE_IDS, 2)]
+CHANGED_TOPIC = FolderFindings(pending_faults=("a reassignment",), has_changed_topics=True)
 
 
 def faulty_scenes() -> Iterator[Scene]:
@@ -105,8 +106,9 @@ def after(scene: Scene, step: Step) -> Scene:
     """Returns the effect of a command, and fails where the real command would."""
     findings = scene.findings
     if step.target == "heal":
-        if not scene.down | scene.paused:
-            findings = attrs.evolve(findings, pending_faults=())
+        if not step.skips_topics:
+            assert not (findings.has_changed_topics and scene.down | scene.paused), "a topic may need every node"
+            findings = attrs.evolve(findings, pending_faults=(), has_changed_topics=False)
         return attrs.evolve(scene, cuts=frozenset(), findings=findings)
     if step.target == "resume":
         assert step.node_id in scene.paused
@@ -121,8 +123,8 @@ def after(scene: Scene, step: Step) -> Scene:
 
 @pytest.mark.parametrize(
     "findings",
-    [FolderFindings(), FolderFindings(pending_faults=("a fault",)), FolderFindings(deleted_logs={3: "a log was deleted"})],
-    ids=["only nodes", "pending fault", "deleted log"],
+    [FolderFindings(), FolderFindings(pending_faults=("a fault",)), CHANGED_TOPIC, FolderFindings(deleted_logs={3: "a log was deleted"})],
+    ids=["only nodes", "pending fault", "changed topic", "deleted log"],
 )
 def test_advice_removes_every_combination_of_faults(findings: FolderFindings) -> None:
     for faulty in (HEALTHY, *faulty_scenes()):
@@ -136,6 +138,11 @@ def test_advice_removes_every_combination_of_faults(findings: FolderFindings) ->
 def test_node_that_cannot_start_is_not_started_but_the_others_are() -> None:
     scene = attrs.evolve(HEALTHY.kill(1, 2, 3), findings=FolderFindings(start_errors={2: "it has forgotten its votes"}))
     assert recovery_steps(scene.snapshot()) == [Step("start", 1), Step("start", 3)]
+
+
+def test_topic_is_not_restored_while_a_node_cannot_start() -> None:
+    scene = attrs.evolve(HEALTHY.kill(1, 2), findings=attrs.evolve(CHANGED_TOPIC, start_errors={2: "it has forgotten its votes"}))
+    assert recovery_steps(scene.snapshot()) == [Step("start", 1)]
 
 
 def test_no_start_is_advised_if_the_intact_voters_are_too_few() -> None:

@@ -19,6 +19,7 @@ FLAGS = {
     "KILL": ("wipe", "--kill"),
     "FORCE": ("wipe", "--force"),
     "ONLY": ("secure", "--only"),
+    "SKIP_TOPICS": ("heal", "--skip-topics"),
     "ONE_WAY": ("partition", "--one-way"),
     "EXECUTE": ("balance", "--execute"),
     "FRESH": ("soak", "--fresh"),

@@ -23,6 +23,7 @@ VALUES = {
     "KILL": 1,
     "FORCE": 1,
     "ONLY": 1,
+    "SKIP_TOPICS": 1,
     "ROLES": "broker",
 }
 

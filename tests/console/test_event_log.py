@@ -156,3 +156,27 @@ def test_isolated_node_is_logged_once_and_is_up_only_with_a_controller() -> None
     scenes = (HEALTHY, isolated, attrs.evolve(isolated.settled(), at_ms=3_000), healed, attrs.evolve(HEALTHY, at_ms=5_000))
     entries = [(entry["at"], entry["key"]) for entry in logged(*scenes) if entry["key"].startswith(("node.", "whole"))]
     assert entries == [(2_000, "node.isolated"), (5_000, "node.up"), (5_000, "whole")]
+
+
+def test_controller_that_returns_in_its_epoch_was_not_elected() -> None:
+    nobody = attrs.evolve(HEALTHY, at_ms=2_000, controller=-1)
+    assert logged(HEALTHY, nobody, attrs.evolve(HEALTHY, at_ms=3_000)) == [
+        {"at": 2_000, "key": "quorum.none"},
+        {"at": 3_000, "key": "quorum.back", "node": 1, "epoch": 1},
+    ]
+
+
+def isr_entries(*states: tuple[Sequence[int], Sequence[int]]) -> list[tuple[str, list[int]]]:
+    """Returns the entries about the ISR of a partition that has these replicas and ISRs in turn."""
+    scenes = [attrs.evolve(HEALTHY, partitions=(partition(0, isr[0], isr, replicas=replicas),)) for replicas, isr in states]
+    return [(entry["key"], entry["nodes"]) for entry in logged(*scenes) if entry["key"].startswith("isr.")]
+
+
+def test_replica_that_a_reassignment_adds_or_removes_is_no_isr_event() -> None:
+    assert isr_entries(([2], [2]), ([1], [1])) == []
+    assert isr_entries(([2], [2]), ([1, 2], [2]), ([2, 1], [2]), ([1], [1])) == []
+
+
+def test_added_replica_that_fails_later_leaves_and_rejoins_the_isr() -> None:
+    lagging, in_sync = ([2, 1], [2]), ([2, 1], [2, 1])
+    assert isr_entries(([2], [2]), lagging, in_sync, lagging, in_sync) == [("isr.left", [1]), ("isr.joined", [1])]

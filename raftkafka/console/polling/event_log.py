@@ -5,6 +5,7 @@ Invariants
 - An unknown state is no event. In particular, a recovery is logged only if current metadata confirms it.
 - Related changes are merged into one entry. For example, leaders that move in quick succession are counted, not listed.
 - A leader move is timed from a fault only if that fault hit the former leader and removed it from the ISR.
+- A replica that a reassignment adds or removes has not failed, so its ISR change is no event.
 - Counts leave out internal topics, which the page hides.
 - A duration is only as precise as the interval between snapshots, which is about 0.1 s during a fault.
 """
@@ -19,6 +20,7 @@ from typing import Any
 
 import attrs
 
+from raftkafka.base.ids import TopicPartition
 from raftkafka.cluster.state.nodes import NodeHealth, NodeSnapshot
 from raftkafka.cluster.state.partitions import is_internal
 from raftkafka.cluster.state.snapshot import Snapshot
@@ -58,6 +60,10 @@ class EventLog:
         self._before: Snapshot | None = None
         self._conditions: dict[int, str | None] = {}
         """The last known condition of each node, or None if there is none yet."""
+        self._epoch = -1
+        """The epoch of the last known active controller."""
+        self._added_replicas: set[tuple[TopicPartition, int]] = set()
+        """The replicas that a reassignment has added, and that have not joined the ISR yet."""
         self._cause_ms = 0
         self._failed_ms: dict[int, int] = {}
         """The time at which a fault last hit each node."""
@@ -87,6 +93,7 @@ class EventLog:
     def reset(self) -> None:
         """Forgets the last snapshot. Call this after polling was paused, so that the changes during the pause are not logged as new."""
         self._before = None
+        self._added_replicas.clear()
         self._unhealthy_since_ms = None
 
     def observe(self, snapshot: Snapshot) -> None:
@@ -96,6 +103,7 @@ class EventLog:
         before, self._before = self._before, snapshot
         if before is None:
             self._conditions = {node.node_id: _condition(node) for node in snapshot.nodes}
+            self._epoch = snapshot.quorum.leader_epoch
             return
         previous = self._count, [dict(each.values) for each in self._latest.values()]
         self._nodes(before, snapshot)
@@ -140,7 +148,9 @@ class EventLog:
     def _quorum(self, before: Snapshot, after: Snapshot) -> None:
         old, new = before.quorum, after.quorum
         if new.leader_id >= 0 and (new.leader_id, new.leader_epoch) != (old.leader_id, old.leader_epoch):
-            self._append(after.at_ms, "quorum.leader", {"node": new.leader_id, "epoch": new.leader_epoch})
+            key = "quorum.back" if new.leader_epoch == self._epoch else "quorum.leader"  # Every election has a new epoch.
+            self._epoch = new.leader_epoch
+            self._append(after.at_ms, key, {"node": new.leader_id, "epoch": new.leader_epoch})
         elif new.leader_id < 0 <= old.leader_id:
             self._append(after.at_ms, "quorum.none", {})
 
@@ -150,12 +160,15 @@ class EventLog:
         known = {(each.topic, each.partition): each for each in before.replication.metadata}
         offline, left, joined = 0, set(), set()
         moves: Counter[int | None] = Counter()
+        added_before, self._added_replicas = self._added_replicas, set()
         for each in after.replication.metadata:
             old = known.get((each.topic, each.partition))
             if old is None:
                 continue
-            left |= set(old.isr) - set(each.isr)
-            joined |= set(each.isr) - set(old.isr)
+            added = {node_id for node_id in each.replicas if node_id not in old.replicas or (each.id, node_id) in added_before}
+            self._added_replicas.update((each.id, node_id) for node_id in added.difference(each.isr))
+            left |= set(old.isr).intersection(each.replicas) - set(each.isr)
+            joined |= set(each.isr) - set(old.isr) - added
             if is_internal(each.topic):
                 continue
             offline += each.leader_id < 0 <= old.leader_id

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import re
+import socket
 from collections.abc import Callable
 
 import attrs
 import pytest
+import trio
 from confluent_kafka import Consumer, Producer, TopicPartition
 from starlette.requests import Request
 
@@ -105,3 +107,11 @@ async def test_unreachable_cluster_returns_503_with_a_message(monkeypatch: pytes
     (route,) = routes(console)
     answer = await route.endpoint(Request({"type": "http", "method": "GET", "path": "/metrics", "headers": []}))
     assert (answer.status_code, answer.body) == (503, b'{"error":"connection refused"}')
+
+
+async def test_scrape_of_a_silent_cluster_fails_before_prometheus_gives_up(autojump_clock: trio.abc.Clock) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        (route,) = routes(Console(Target(bootstrap=f"127.0.0.1:{silent.getsockname()[1]}")))
+        with trio.fail_after(10):  # Prometheus's default, in virtual time
+            response = await route.endpoint(Request({"type": "http", "method": "GET", "path": "/metrics", "headers": []}))
+    assert response.status_code == 503

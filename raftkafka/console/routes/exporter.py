@@ -14,14 +14,16 @@ uses.
 from __future__ import annotations
 
 import itertools
+import math
 import time
 from collections import Counter
 
+import trio
 from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from raftkafka.client.cluster import ClusterClient
+from raftkafka.client.cluster import ClusterClient, Unreachable
 from raftkafka.cluster.state.snapshot import Health, Snapshot, derive_snapshot
 from raftkafka.cluster.state.survey import discover_nodes, survey, survey_folder_cluster
 from raftkafka.console.console import Console
@@ -34,14 +36,24 @@ from raftkafka.tools.consumer_groups.groups import committed_offsets, described_
 from raftkafka.tools.consumer_groups.log_offsets import EARLIEST, LATEST
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
+_CONNECT_TIMEOUT_S = 8.0
+"""The time to find a broker that responds. The console's client would retry for longer than the 10 s that Prometheus waits by default."""
 
 
 def routes(console: Console) -> list[Route]:
     """Returns the routes of this module."""
 
     async def handle(_: Request) -> Response:
-        page = await console.with_client(lambda cluster: scrape(console, cluster))
-        return Response(str(page), 200, {"cache-control": "no-store"}, CONTENT_TYPE)
+        connecting = trio.move_on_after(_CONNECT_TIMEOUT_S)
+
+        async def on_connected(cluster: ClusterClient) -> str:
+            connecting.deadline = math.inf
+            return await scrape(console, cluster)
+
+        with connecting:
+            page = await console.with_client(on_connected)
+            return Response(str(page), 200, {"cache-control": "no-store"}, CONTENT_TYPE)
+        raise Unreachable(f"No broker responded within {_CONNECT_TIMEOUT_S:g} s.")
 
     return [Route("/metrics", json_handler(handle))]
 

@@ -87,6 +87,9 @@ def run_input(*, seed: int | None, profile_name: str | None, broken: str, plan_f
     profile = profile_of(name)
     if script is None:
         return RunInput(seed=DEFAULT_SEED if seed is None else seed, profile_name=name, profile=profile, broken_rules=rules_of(broken))
+    for keyword, in_option, in_plan in (("seed", seed, script.seed), ("profile", profile_name, script.profile)):
+        if in_option is not None and in_plan is not None and in_option != in_plan:
+            print_notices(str(plan_file), [f"--{keyword} {in_option} overrides the plan's line '{keyword} {in_plan}'."])
     if seed is None:
         seed = DEFAULT_SEED if script.seed is None else script.seed
     if profile.is_search:

@@ -16,6 +16,7 @@ from jepsen_like.history import read_history
 from raftkafka.base.rules import Rule
 from raftkafka.cli import sim_jobs, sim_many, simulate
 from raftkafka.cli.commands import commands
+from raftkafka.cli.sim_input import run_input
 from raftkafka.cli.sim_trace import merged
 from raftkafka.simulation import run as simulation
 from raftkafka.simulation.faults import Fault, FaultPlan
@@ -157,6 +158,16 @@ def test_passed_run_names_the_faults_and_rules_that_had_no_effect(tmp_path: Path
     assert (result.exit_code, " 1 faults in " in result.output) == (0, True)
     assert "'900000 ms +1000 kill n1' was not injected" in result.output
     assert "`raftkafka rules reject-stale-end-txn`" in result.output
+
+
+def test_option_that_overrides_a_line_of_the_plan_gets_a_notice(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    (tmp_path / "plan").write_text("seed 7\nprofile default\n")
+    run_input(seed=7, profile_name="default", broken="", plan_file=str(tmp_path / "plan"))
+    assert capsys.readouterr() == ("", "")
+    run_input(seed=0, profile_name="lagging", broken="", plan_file=str(tmp_path / "plan"))
+    output = "".join(capsys.readouterr())
+    assert "--seed 0 overrides the plan's line 'seed 7'." in output
+    assert "--profile lagging overrides the plan's line 'profile default'." in output
 
 
 def test_plan_that_names_a_missing_machine_is_a_usage_error(tmp_path: Path) -> None:

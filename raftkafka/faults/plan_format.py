@@ -136,7 +136,8 @@ def _with_or_without_hash(content: str, parse: Callable[[str], T]) -> tuple[T, l
         before, mark, comment = content.partition("#")
         if not mark:
             raise
-    return parse(before), [f"{(mark + comment)[:200]!r} is read as a comment. Put a space before the '#' if it is one."]
+    effect = f"{(mark + comment)[:200]!r} is dropped as a comment, so the line is read as {before[:200]!r}."
+    return parse(before), [f"{effect} Put a space before the '#' if you meant a comment."]
 
 
 def _can_contain_hash(keyword: str, values: list[str]) -> bool:

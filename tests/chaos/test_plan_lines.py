@@ -105,7 +105,8 @@ def test_hash_inside_a_value_belongs_to_it() -> None:
 def test_comment_directly_after_a_word_still_works_with_a_notice(line: str) -> None:
     plain, commented = parse_whole_plan(f"{line}\n{FAULT}"), parse_whole_plan(f"{line}# the reason\n{FAULT}")
     assert (commented.steps, commented.settings) == (plain.steps, plain.settings)
-    assert commented.notices == ("line 1: '# the reason' is read as a comment. Put a space before the '#' if it is one.",)
+    (notice,) = commented.notices
+    assert notice.startswith(f"line 1: '# the reason' is dropped as a comment, so the line is read as '{line}'.")
 
 
 def test_value_that_a_later_one_replaces_gets_a_notice() -> None:

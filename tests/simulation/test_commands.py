@@ -160,6 +160,11 @@ def test_passed_run_names_the_faults_and_rules_that_had_no_effect(tmp_path: Path
     assert "`raftkafka rules reject-stale-end-txn`" in result.output
 
 
+def test_unknown_config_is_named_directly_after_its_plan(tmp_path: Path) -> None:
+    (tmp_path / "plan").write_text("set properties.no.such.key 3\n")
+    assert "plan: no.such.key: unknown key" in call("sim", "--plan", str(tmp_path / "plan")).output
+
+
 def test_option_that_overrides_a_line_of_the_plan_gets_a_notice(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (tmp_path / "plan").write_text("seed 7\nprofile default\n")
     run_input(seed=7, profile_name="default", broken="", plan_file=str(tmp_path / "plan"))

@@ -100,8 +100,12 @@ def load_config(path: Path | str, *, overrides: Sequence[str] = (), environ: Map
 
 
 def config_from_properties(properties: Mapping[str, str]) -> BrokerConfig:
-    """Builds a configuration from these properties alone."""
-    return config_from_entries([PropertyEntry(key, value, "given") for key, value in properties.items()])
+    """Builds a configuration from these properties alone. Only the caller knows their origin, so a `ConfigError` names none."""
+    origin = "given"
+    try:
+        return config_from_entries([PropertyEntry(key, value, origin) for key, value in properties.items()])
+    except ConfigError as error:
+        raise ConfigError([problem.removeprefix(f"{origin}: ") for problem in error.problems]) from None
 
 
 def config_from_entries(entries: Sequence[PropertyEntry], *, notices: Sequence[str] = (), java_options: str = "") -> BrokerConfig:

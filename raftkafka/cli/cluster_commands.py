@@ -266,9 +266,7 @@ def partition(name: str, from_ids: list[int], to_ids: list[int], one_way: bool, 
 
 @cluster_group.command("heal")
 @name_option
-@click.option(
-    "--skip-topics", is_flag=True, help="Leave the replicas and configs of topics for a later heal."
-)
+@click.option("--skip-topics", is_flag=True, help="Leave the replicas and configs of topics for a later heal.")
 @repeatable
 def heal(name: str, skip_topics: bool) -> None:
     """Undo network partitions and all injected faults."""

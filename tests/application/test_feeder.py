@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 import sys
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -119,6 +120,16 @@ def test_command_that_does_not_read_gets_few_ids_and_is_stopped_at_the_end(
     assert len(feeder.ledger.all()) == MAX_UNREAD_IDS
     assert feeder.error is None
     assert "did not exit" in (feeder.last_failure or "")
+
+
+def test_input_counts_as_sent_only_when_the_command_reads_its_id(start_feeder: StartFeeder, tmp_path: Path) -> None:
+    feeder = start_feeder(count=2, command='read id; echo "$id"; until [ -e go ]; do sleep 0.05; done; cat')
+    wait_until(lambda: accepted_ids(feeder), what="the first report")
+    now_s = time.time()
+    wait_until(lambda: feeder.ledger.all()[-1].sent_s > now_s, what="a later time of sending")
+    (tmp_path / "go").touch()
+    finish(feeder, after_sending=2)
+    assert [fed.sent_s > now_s for fed in feeder.ledger.all()] == [False, True]
 
 
 def test_failed_command_is_restarted_and_its_ids_stay_unknown(start_feeder: StartFeeder) -> None:

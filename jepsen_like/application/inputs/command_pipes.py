@@ -6,6 +6,7 @@ import array
 import fcntl
 import os
 import termios
+from collections import deque
 
 _READ_BYTES = 1 << 16
 _MAX_LINE_BYTES = 1 << 16
@@ -24,17 +25,22 @@ class CommandPipes:
         self._reading_end, self.command_stdout = os.pipe()
         os.set_blocking(self._reading_end, False)
         self._writer = os.fdopen(writing_end, "wb", buffering=0)
+        self._unread_lines: deque[bytes] = deque()
         self._unfinished_line = b""
 
-    def unread_bytes(self) -> int:
-        """Returns how many of the written bytes the command has not read."""
-        count = array.array("i", [0])
-        fcntl.ioctl(self.command_stdin, termios.FIONREAD, count)
-        return count[0]
-
     def write_line(self, text: str) -> None:
-        """Writes a line. The caller keeps `unread_bytes` far below the size of a pipe."""
-        self._writer.write(f"{text}\n".encode())
+        """Writes a line. The caller keeps the `unread_lines` far below the size of a pipe."""
+        line = f"{text}\n".encode()
+        self._writer.write(line)
+        self._unread_lines.append(line)
+
+    def unread_lines(self) -> list[str]:
+        """Returns the written lines that the command has not begun to read."""
+        unread_bytes = array.array("i", [0])
+        fcntl.ioctl(self.command_stdin, termios.FIONREAD, unread_bytes)
+        while sum(map(len, self._unread_lines)) > unread_bytes[0]:
+            self._unread_lines.popleft()
+        return [line.decode().rstrip() for line in self._unread_lines]
 
     def close_input(self) -> None:
         """Lets the command read the end of its input."""

@@ -16,7 +16,6 @@ from jepsen_like.application.inputs.command_reports import ReportReader
 from jepsen_like.application.inputs.ledger import Ledger
 from jepsen_like.application.inputs.settings import InputRecord
 from jepsen_like.application.inputs.source import FeedError
-from jepsen_like.application.inputs.templates import ID_LENGTH
 from jepsen_like.application.processes.command import Command
 
 StartCommand = Callable[[str, int, int], Command]
@@ -42,6 +41,7 @@ class CommandSource:
 
     def __init__(self, text: str, ledger: Ledger, *, start_command: StartCommand, has_duplicates: bool) -> None:
         self._text = text
+        self._ledger = ledger
         self._start_command = start_command
         self._reports = ReportReader(ledger, log=self._log, has_duplicates=has_duplicates)
         self._running: _Running | None = None
@@ -62,10 +62,7 @@ class CommandSource:
         return _with_last_output("the input command has reported no accepted input", self._latest_command)
 
     def has_room(self) -> bool:
-        if self._running is None:
-            return False
-        unread_ids = self._running.pipes.unread_bytes() / (ID_LENGTH + len("\n"))
-        return unread_ids < MAX_UNREAD_IDS
+        return self._running is not None and len(self._running.pipes.unread_lines()) < MAX_UNREAD_IDS
 
     def send(self, record: InputRecord) -> None:
         assert self._running is not None
@@ -76,6 +73,8 @@ class CommandSource:
             if not self._has_input_ended and time.monotonic() >= self._next_start_s:
                 self._start()
             return
+        # The wait in the pipe must not count as time that the service needs for an input.
+        self._ledger.postpone(self._running.pipes.unread_lines())
         command = self._running.command
         # The shell can exit before the requests that it has started in the background.
         has_exited = command.exit_code is not None and command.wait(0)

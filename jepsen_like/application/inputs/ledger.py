@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 import time
+from collections.abc import Iterable
 
 import attrs
 
@@ -22,7 +23,7 @@ class FedInput:
     value: str | None = None
     """None for an input command."""
     sent_s: float = 0.0
-    """The Unix time at which the run produced the record, or gave the id to the input command."""
+    """The Unix time at which the run produced the record, or at which the input command read the id."""
     accepted_s: float | None = None
     """None while the outcome is unknown."""
 
@@ -62,6 +63,15 @@ class Ledger:
         with self._lock:
             self.finder.add(record.id)
             self._inputs[record.id] = FedInput(id=record.id, key=record.key, value=record.value, sent_s=time.time())
+
+    def postpone(self, sent_ids: Iterable[str]) -> None:
+        """Moves the time of sending to now, for ids that an input command has not read yet. A duplicate does not change its input."""
+        now_s = time.time()
+        with self._lock:
+            for sent_id in sent_ids:
+                fed = self._inputs[sent_id]
+                if fed.accepted_s is None:
+                    self._inputs[sent_id] = attrs.evolve(fed, sent_s=now_s)
 
     def accept(self, sent_id: str, *, made_id: str | None = None, key: str | None = None) -> None:
         """Marks an input as accepted. Only the first call for an id counts, and a call for an id that is not an input does nothing."""

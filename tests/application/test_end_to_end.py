@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import pytest
 
 from jepsen_like.application.measuring.measurements import Measurements
-from jepsen_like.application.observations import Client, Partition, Process
+from jepsen_like.application.observations import Client, FaultSpan, Partition, Process
 from jepsen_like.application.outputs.settings import Guarantee
 from jepsen_like.application.running.catch_up import patience_s
 from jepsen_like.application.verdict import Result
@@ -75,6 +75,15 @@ def test_repeat_within_transactions_is_blamed_on_what_survived_an_abort(run: Run
     run.commit(23.1, 4, is_transactional=True)
     run.end_transaction(23.2, commits=True)
     assert causes(verdict(run, ONCE)) == {"input-repeated kept-after-abort": 1}
+
+
+def test_timeline_shows_the_kill_at_the_end_of_a_long_outage(run: Run) -> None:
+    write(run, 21, A, B, D)
+    write(run, 21.5, C, stored=False, responds=False)
+    run.commit(22, 4)
+    run.restart(60)
+    run.seen.faults[-1] = FaultSpan(kind="kill-instance-in-outage", text="an outage", at_s=21.2, until_s=62, instance=1)
+    assert (60, "Instance 1 was killed.") in verdict(run).findings[0].timeline
 
 
 def test_output_with_a_reused_sequence_is_lost_although_it_was_acknowledged(run: Run) -> None:

@@ -79,7 +79,7 @@ class Histories:
         """Returns the events in order of time, with the faults between them."""
         events = list(self._own_events(history))
         begin_s = min(events).at_s
-        horizon_s = min(max(events).at_s + AFTERWARDS_S, self._seen.end_s)
+        horizon_s = self._horizon_s(max(events).at_s)
 
         processes = self._processes_with(history)
         for process in processes:
@@ -92,6 +92,11 @@ class Histories:
         faults = [fault for fault in self._seen.faults if fault.at_s <= last_s and begin_s <= fault.until_s]
         events += (Event(fault.at_s, f"Fault: {fault.text}.") for fault in faults[:MAX_EVENTS_OF_A_KIND])
         return sorted(events, key=lambda event: event.at_s)
+
+    def _horizon_s(self, last_event_s: float) -> float:
+        """Returns until when a timeline shows what happened to the processes. An outage may end in a kill long after the last event."""
+        fault_ends_s = [fault.until_s for fault in self._seen.faults if fault.instance is not None and fault.at_s <= last_event_s]
+        return min(max([last_event_s + AFTERWARDS_S, *fault_ends_s]), self._seen.end_s)
 
     def _deliveries_of(self, record: SentRecord) -> list[Delivery]:
         send = record.send

@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from jepsen_like.application.inputs.ledger import FedInput
 from jepsen_like.application.inputs.settings import Input, InputRecord
 from jepsen_like.application.measuring import timing
 from jepsen_like.application.measuring.rate import Progress, RateMeter
@@ -27,6 +28,12 @@ def test_commit_of_the_first_rebalance_is_no_interval(commit_times: tuple[float,
     for offset, at_s in enumerate(commit_times, 1):
         run.commit(at_s, offset)
     assert timing.commit_interval_s(run.seen, "g", steady_s=5) == pytest.approx(expected_s)
+
+
+@pytest.mark.parametrize(("interval_s", "expected_per_s"), [(0.25, 4), (0.026, 40), (0, 40)])
+def test_input_command_that_is_too_slow_is_reported_with_its_own_rate(interval_s: float, expected_per_s: float) -> None:
+    accepted = [FedInput(id="before", sent_s=1), *(FedInput(id="after", sent_s=10 + number * interval_s) for number in range(20))]
+    assert timing.reached_rate(accepted, 40, since_s=5) == pytest.approx(expected_per_s)
 
 
 def test_commit_that_repeats_an_offset_is_no_progress() -> None:

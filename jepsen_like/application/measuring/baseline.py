@@ -56,8 +56,15 @@ class Baseline:
             measured,
             output_delay_s=sampling.longest_delay_s() if sampling else None,
             sustained_per_s=self._flow.pacer.meter.sustained_per_s,
-            input_per_s=self._flow.pacer.records_per_s,
+            input_per_s=self._input_rate(self._flow),
         )
+
+    def _input_rate(self, flow: Flow) -> float:
+        """Returns the rate that the run has chosen, or the rate of an input command that does not reach it."""
+        chosen_per_s = flow.pacer.records_per_s
+        if flow.input.command is None or flow.pacer.meter.sustained_per_s is not None:
+            return chosen_per_s
+        return timing.reached_rate(flow.accepted(), chosen_per_s, since_s=self._steady_s)
 
     # --- the start
 

@@ -24,7 +24,7 @@ class Measurements:
     sustained_per_s: float | None = None
     """The most inputs per second that the application processed. It is None unless the application fell behind its input."""
     input_per_s: float | None = None
-    """The input rate that the run chose for the faults."""
+    """The input rate that the run chose for the faults, or the lower one that an input command reached."""
 
     def __str__(self) -> str:
         parts = [f"starts in {self.start_s:.1f} s"]

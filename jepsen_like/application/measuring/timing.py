@@ -8,8 +8,9 @@ from collections.abc import Sequence
 from itertools import pairwise
 
 from jepsen_like.application.activity import DATA_KEYS, ClientEvent, instance_of, since
+from jepsen_like.application.inputs.ledger import FedInput
 from jepsen_like.application.observations import Commit, Observations, Partition, grouped
-from jepsen_like.application.thresholds import ONE_COMMIT_SUFFICES_S
+from jepsen_like.application.thresholds import KEEPING_UP_SHARE, ONE_COMMIT_SUFFICES_S
 
 
 def start_time_s(seen: Observations) -> float:
@@ -69,6 +70,15 @@ def handling_s(seen: Observations, steady_s: float) -> float | None:
         if index < len(times):
             durations.append(times[index] - delivery.at_s)
     return statistics.median(durations) if durations else None
+
+
+def reached_rate(accepted: Sequence[FedInput], chosen_per_s: float, *, since_s: float) -> float:
+    """Returns the rate of the inputs that were sent since a time, or the chosen rate if they have kept up with it."""
+    times = [fed.sent_s for fed in accepted if fed.sent_s >= since_s]
+    if not times or max(times) == min(times):
+        return chosen_per_s
+    reached_per_s = (len(times) - 1) / (max(times) - min(times))
+    return reached_per_s if reached_per_s < KEEPING_UP_SHARE * chosen_per_s else chosen_per_s
 
 
 def was_fetched_twice(seen: Observations, steady_s: float) -> bool:

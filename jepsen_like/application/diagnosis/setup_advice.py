@@ -45,7 +45,7 @@ _ADVICE_BY_LOG_PATTERN = {
 
 _ADVICE_BY_SYMPTOM = {
     Symptom.STALE_OUTPUT: "An old result could hide a loss, so delete the old results with --setup.",
-    Symptom.NO_INPUT: "An input command must read ids from its standard input, and print each id once its input was accepted.",
+    Symptom.NO_INPUT: "An input command must read ids from its standard input, print each id that was accepted, and flush its output.",
     Symptom.REPEATED_OUTPUT: "If each input leads to several records by design, declare that with --output-count.",
     Symptom.VARYING_OUTPUT: (
         "If that is by design, declare the range with --output-count, such as 1-3, or use an output command that prints one line for "

@@ -24,6 +24,7 @@ from jepsen_like.application.faults.instance_faults import InstanceFaults
 from jepsen_like.application.faults.schedule import FaultSchedule
 from jepsen_like.application.faults.search import Search, expected_duration_s
 from jepsen_like.application.faults.sessions import release_sessions
+from jepsen_like.application.inputs.feeder import Feeder
 from jepsen_like.application.inputs.settings import MAX_RECORDS
 from jepsen_like.application.kinds import Severity
 from jepsen_like.application.libraries import frameworks_in_logs
@@ -307,11 +308,31 @@ class _Run:
             return
         self._watch.sleep(SETTLE_S, doing="letting the application work on the healed cluster")
         if feeder is not None:
-            feeder.finish()
-            self._watch.wait(lambda: feeder.is_done, timeout_s=math.inf, doing="waiting for the last inputs to be accepted")
-            if feeder.error is not None:
-                self.ending.doubts.append(f"The run could not feed its input: {feeder.error.removesuffix('.')}.")
+            self._end_input(feeder)
         CatchUp(self._application, self._watch, self._flow).wait()
+
+    def _end_input(self, feeder: Feeder) -> None:
+        """Ends the input. An input command must first get one accepted, or a service that rejects every request would pass."""
+        course = self._watch.course
+        has_command = self._application.input is not None and self._application.input.command is not None
+
+        def accepts_input() -> bool:
+            return any(fed.accepted_s is not None and fed.sent_s > course.healed_s for fed in feeder.ledger.all())
+
+        if has_command:
+            self._watch.wait(
+                lambda: accepts_input() or feeder.is_done,
+                timeout_s=self._application.catch_up_s or activity.return_to_work_s(course.measured),
+                doing="waiting until an input is accepted on the healed cluster",
+            )
+        feeder.finish()
+        self._watch.wait(lambda: feeder.is_done, timeout_s=math.inf, doing="waiting for the last inputs to be accepted")
+        if feeder.error is not None:
+            self.ending.doubts.append(f"The run could not feed its input: {feeder.error.removesuffix('.')}.")
+        elif has_command and not accepts_input():
+            # This comes first, because it also explains why the application has done no work.
+            text = "No input was accepted after the last fault. Either the service rejects its input, or the input command hangs"
+            self.ending.unmet.insert(0, f"{text}; see input.log.")
 
     def _finish(self) -> None:
         """Reads the outputs and runs `--verify`, before or after it has stopped the application."""

@@ -6,11 +6,12 @@ from itertools import islice
 from pathlib import Path
 
 import attrs
+import pytest
 
 from jepsen_like.application.faults.broker_plan import BrokerPlan
 from jepsen_like.application.faults.instance_plan import InstancePlan, outage_s_of
 from jepsen_like.application.measuring.measurements import Measurements
-from jepsen_like.application.observations import FaultSpan, Partition
+from jepsen_like.application.observations import Broker, FaultSpan, Partition
 from jepsen_like.chaos.nemesis import save_plan
 from raftkafka.cluster.faults.active_fault import FaultRecord
 from raftkafka.cluster.faults.plans import parse_plan
@@ -49,6 +50,23 @@ def test_first_faults_hit_the_leader_of_a_weak_producer_on_every_seed() -> None:
         assert (slow.kind, rejected.requests.error, rejected.requests.client) == ("delay-responses", "NOT_ENOUGH_REPLICAS", "app")
         assert (dropped.kind, crash.kind, crash.target) == ("drop-response", "kill-with-lag", "leader:orders:0")
         assert all(trial.is_essential for trial in trials)
+
+
+@pytest.mark.parametrize(
+    ("acks", "kept_records", "other_leader", "targets"),
+    [(1, 1, 3, ["leader:invoices:0"]), (1, 0, 3, []), (1, 1, 1, []), (-1, 1, 3, [])],
+    ids=["nothing lost", "a record lost", "no other leader", "acks=all"],
+)
+def test_another_leader_of_a_weak_producer_is_crashed_until_it_loses_a_record(acks, kept_records, other_leader, targets) -> None:
+    run = Run()
+    run.seen.faults[:] = [attrs.evolve(run.fault, kind="kill-with-lag")]
+    run.seen.leaderships.insert(0, attrs.evolve(run.leader, partition=INVOICES, broker=Broker(other_leader)))
+    run.send(9, "a", acks=acks)
+    run.send(9.5, "b", acks=acks, partition=INVOICES)
+    run.elect(11, 2, keeps=kept_records)
+    run.elect(14, 1, lost_s=14)
+    trial = BrokerPlan(run.seen, seed=1).crash_of_another_leader()
+    assert [fault.target for fault in faults_of([trial] if trial else [])] == targets
 
 
 def test_producer_that_was_silent_without_faults_needs_no_fault_to_land() -> None:

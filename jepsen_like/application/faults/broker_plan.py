@@ -17,6 +17,7 @@ import attrs
 
 from jepsen_like.application.activity import since
 from jepsen_like.application.faults.trials import MAX_ATTEMPTS, Trial, step_of, usage_of
+from jepsen_like.application.logs import Logs
 from jepsen_like.application.observations import Observations, Partition, Send, grouped
 from raftkafka.cluster.faults.plans import Step
 
@@ -51,6 +52,26 @@ class BrokerPlan:
         """Returns the faults that every run gets."""
         rng = Random(f"first faults {self._seed}")
         return [*self._rejections(rng), *self._aborts(rng), *self._against_producers(rng), *self._coordinator_crashes(rng)]
+
+    def crash_of_another_leader(self) -> Trial | None:
+        """Returns one more crash with lagging followers, if a producer without acks=all has not lost a record yet and has another leader.
+
+        The lag also blocks the commits and the input on that broker, so the application may have sent nothing that a crash could lose.
+        """
+        logs = Logs(self._seen)
+        if any(send.acks != -1 and not send.has_failed and logs.truncated_by(send) for send in self._seen.sends):
+            return None
+        crashed_nodes: set[int] = set()
+        for fault in self._seen.faults:
+            if fault.kind == "kill-with-lag":
+                crashed_nodes.update(fault.nodes)
+        weak_partitions = Counter(send.partition for send in self._running_sends if send.acks != -1 and send.offset is not None)
+        for partition, _ in weak_partitions.most_common():
+            leaderships = logs.leaderships[partition]
+            if leaderships and leaderships[-1].broker.node_id not in crashed_nodes:
+                step = self._crash_with_lag(_leader_of(partition), Random(f"another leader {self._seed} {partition}"))
+                return Trial(steps=[step], purpose="the crash of another leader whose followers lag", attempts=1)
+        return None
 
     def further_trials(self) -> Iterator[Trial]:
         """Returns the endless sequence of faults for the rest of the run. None of them is essential."""
@@ -116,10 +137,13 @@ class BrokerPlan:
         weak_partitions = self._weakly_acknowledged()[:MAX_CRASHES_PER_ROUND]
         targets = [_leader_of(partition) for partition in weak_partitions] or [rng.choice(self._leaders())]
         for target in targets:
-            step = step_of(f"kill-with-lag {target} {LAG_MS} ms", rng, duration_s=LAG_MS / 1000 + BRIEF_S + self._failover_s)
+            step = self._crash_with_lag(target, rng)
             purpose = "the crash of a leader whose followers lag"
             trials.append(self._producer_trial([step], purpose) if weak_partitions else Trial(steps=[step], purpose=purpose))
         return trials
+
+    def _crash_with_lag(self, target: str, rng: Random) -> Step:
+        return step_of(f"kill-with-lag {target} {LAG_MS} ms", rng, duration_s=LAG_MS / 1000 + BRIEF_S + self._failover_s)
 
     def _producer_trial(self, steps: Sequence[Step], purpose: str) -> Trial:
         attempts = MAX_ATTEMPTS if self._produces_regularly else 1

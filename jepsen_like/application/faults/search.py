@@ -14,7 +14,7 @@ import attrs
 from jepsen_like.application import activity, thresholds
 from jepsen_like.application.checks.effects import Effects, has_outlived
 from jepsen_like.application.checks.exposures import Exposure, was_hit_by_crash
-from jepsen_like.application.faults.broker_plan import BrokerPlan
+from jepsen_like.application.faults.broker_plan import MAX_CRASHES_PER_ROUND, BrokerPlan
 from jepsen_like.application.faults.instance_plan import DOWN_S, InstancePlan, outage_s_of
 from jepsen_like.application.faults.schedule import FaultSchedule
 from jepsen_like.application.faults.trials import Trial, step_of
@@ -113,11 +113,21 @@ class Search:
         for trial in first_trials:
             self._try(trial)
         self._has_tried_essentials = True
+        self._crash_other_leaders()
         # These are planned later, so that they also reach the clients that were slow to start.
         with self._watch.now() as seen:
             further_trials = BrokerPlan(seen, seed=self._options.seed, failover_s=self._failover_s).further_trials()
         while time.monotonic() < until_s:
             self._try(next(further_trials))
+
+    def _crash_other_leaders(self) -> None:
+        """Crashes the other leaders of a producer without acks=all, one after another, until it has lost a record."""
+        for _ in range(MAX_CRASHES_PER_ROUND - 1):
+            with self._watch.now() as seen:
+                trial = BrokerPlan(seen, seed=self._options.seed, failover_s=self._failover_s).crash_of_another_leader()
+            if trial is None:
+                return
+            self._try(trial)
 
     # --- one trial
 

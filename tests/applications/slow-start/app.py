@@ -12,7 +12,7 @@ START_S = 20
 FENCED = (KafkaError.UNKNOWN_MEMBER_ID, KafkaError.ILLEGAL_GENERATION, KafkaError._ASSIGNMENT_LOST)
 
 stopping.wait(START_S)
-consumer = create_consumer("invoicing")
+consumer = create_consumer("invoicing", {"session.timeout.ms": 45_000})
 producer = create_producer() if FIXED else create_producer({"enable.idempotence": False, "acks": 1})
 consumer.subscribe(["orders"])
 while not stopping.is_set():

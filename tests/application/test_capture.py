@@ -20,7 +20,7 @@ from raftkafka.protocol.messages.fetch import FetchPartition, FetchRequest, Fetc
 from raftkafka.protocol.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
 from raftkafka.server import client_capture
 from raftkafka.server.client_capture import CapturingNode, ClientCapture
-from raftkafka.storage.record_batch import Record, build_batch
+from raftkafka.storage.record_batch import HEADER_SIZE, Record, build_batch, read_header, with_header
 from tests.broker.one_node import OneNode
 
 pytestmark = pytest.mark.slow
@@ -56,6 +56,26 @@ def test_capture_shows_where_each_attempt_was_stored(tmp_path: Path, configs: di
         (3, False, 0),
     ]
     assert seen.traits["test"] == {"acks": {"0", "1"}, "idempotence": {"on", "off"}, "transactions": {"off"}}
+
+
+@pytest.mark.parametrize(
+    ("configs", "later_ms"), [({}, 0), ({"message_timestamp_type": "LogAppendTime"}, 0), ({"compression_type": "gzip"}, 1)]
+)
+def test_changed_batch_is_not_taken_for_one_that_the_broker_holds_back(tmp_path: Path, configs: dict[str, str], later_ms: int) -> None:
+    def frame(value: bytes, created_ms: int) -> bytes:
+        batch = build_batch([Record(0, created_ms, b"k", value)])
+        without_timestamp = with_header(batch[HEADER_SIZE:], read_header(batch)._replace(max_timestamp=-1))
+        data = TopicProduceData(name="t", partition_data=[PartitionProduceData(index=0, records=bytes(without_timestamp))])
+        return encode_request(ApiKey.PRODUCE, 9, 1, "test", ProduceRequest(acks=1, timeout_ms=1_000, topic_data=[data]))[4:]
+
+    one = OneNode()
+    one.create_topic("t", partitions=1, **configs)
+    capture = ClientCapture(one.node, str(tmp_path))
+    one.node = cast(BrokerNode, CapturingNode(one.node, capture))
+    one.run(1)
+    capture.received(one.connect(), memoryview(frame(b"held back", 1_700_000_000_000)))
+    one.send(one.connect(), frame(b"appended", 1_700_000_000_000 + later_ms))
+    assert [send.offset for send in read_captures(tmp_path).sends] == [None, 0]
 
 
 @pytest.mark.parametrize("version", [4, 12, 17])

@@ -12,7 +12,7 @@ from jepsen_like.application.capture_reader.leaders import Topics
 from jepsen_like.application.capture_reader.pending import Pending
 from jepsen_like.application.observations import THE_RUN, Broker, Marker, Observations, Partition, Send
 from raftkafka.base.capture_file import Entry
-from raftkafka.storage.record_batch import HEADER_SIZE, BatchHeader, ControlType, read_end_transaction_marker, read_header
+from raftkafka.storage.record_batch import HEADER_SIZE, BatchHeader, ControlType, read_end_transaction_marker, read_header, with_header
 
 
 class ProduceReader:
@@ -99,13 +99,22 @@ class ProduceReader:
 
 
 def _origin_of(appended: BatchHeader, sends: Sequence[Send]) -> Send | None:
-    """Returns the attempt that a batch came from. The checksum differs if the broker recompressed the batch or set its timestamp."""
+    """Returns the attempt that a batch came from. The others may be attempts that the broker is about to reject, or holds back.
+
+    The checksum differs if the broker has changed the header, as it does for every batch of sarama, which sets no largest timestamp.
+    """
     for send in sends:
         if send.header.crc == appended.crc:
             return send
-    for send in sends:
-        sent = send.header
-        has_same_sequence = sent.producer_id == appended.producer_id and sent.base_sequence == appended.base_sequence
-        if has_same_sequence and sent.record_count == appended.record_count:
+    similar = [send for send in sends if _identity(send.header) == _identity(appended)]
+    for send in similar:
+        if send.batch and read_header(with_header(send.batch[HEADER_SIZE:], appended)).crc == appended.crc:
             return send
-    return None
+    # The broker has recompressed the records, so only their time is left to tell the batches of plain producers apart.
+    at_same_time = [send for send in similar if send.header.base_timestamp == appended.base_timestamp]
+    return next(iter(at_same_time or similar), None)
+
+
+def _identity(header: BatchHeader) -> tuple[int, int, int]:
+    """Returns the fields that no broker changes. They are unique only for an idempotent producer."""
+    return header.producer_id, header.base_sequence, header.record_count

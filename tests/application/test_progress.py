@@ -10,7 +10,7 @@ import pytest
 from jepsen_like.application.checks.progress import Backlog, backlogs, is_stuck, stuck_after_s
 from jepsen_like.application.logs import Logs
 from jepsen_like.application.measuring.measurements import Measurements
-from jepsen_like.application.observations import MemberAction
+from jepsen_like.application.observations import Client, MemberAction
 from raftkafka.protocol.api_keys import ApiKey
 from tests.application.build import Run
 
@@ -116,6 +116,18 @@ def test_consumer_that_loads_a_partition_and_rests_has_finished(fetches: dict[in
 def test_consumer_without_a_group_that_stops_at_a_fault_has_work_left(fetches: dict[int, tuple[int, int]]) -> None:
     (backlog,) = left(without_group(fetches))
     assert (backlog.client, backlog.topics) == ("reader", {"orders"})
+
+
+@pytest.mark.parametrize(("earlier_writer", "has_work_left"), [("other", False), ("own", True)])
+def test_standby_that_takes_over_the_partition_which_it_followed_has_finished(earlier_writer: str, has_work_left: bool) -> None:
+    run = Run()
+    run.seen.healed_s = 15
+    run.seen.clients["other"] = Client("other", instance=2)
+    for second in range(1, 12):
+        run.send(second, "a", client=earlier_writer)
+        run.fetch(second + 0.1, second - 1, second, client="reader")
+    run.send(20, "a", client="own")
+    assert any(backlog.client == "reader" for backlog in left(run)) == has_work_left
 
 
 def test_backlog_of_a_producer_has_no_topics() -> None:

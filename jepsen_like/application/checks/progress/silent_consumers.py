@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator, Sequence
 import attrs
 
 from jepsen_like.application import thresholds
+from jepsen_like.application.activity import instance_of
 from jepsen_like.application.checks.progress import clients
 from jepsen_like.application.checks.progress.backlog import Backlog
 from jepsen_like.application.checks.progress.readings import Reading, has_loaded_and_rests
@@ -98,7 +99,22 @@ def _has_finished(seen: Observations, logs: Logs, consumer: _Consumer, readings:
 def _is_over(seen: Observations, logs: Logs, reading: Reading) -> bool:
     """Whether a reading is complete, or was left behind by an earlier process."""
     last = reading.last_position
-    return has_loaded_and_rests(logs, reading) or not clients.runs_to_the_end(seen, last.client, last.at_s)
+    if not clients.runs_to_the_end(seen, last.client, last.at_s):
+        return True
+    return has_loaded_and_rests(logs, reading) or _has_become_the_writer(seen, logs, reading)
+
+
+def _has_become_the_writer(seen: Observations, logs: Logs, reading: Reading) -> bool:
+    """Whether the consumer followed what another instance wrote, and its own instance wrote the partition afterwards.
+
+    A standby task of Kafka Streams follows a changelog in this way until it becomes the active task.
+    """
+    last = reading.last_position
+    own_instance = seen.identity(last.client).instance
+    sends = logs.stored[reading.partition]
+    writers_before = [instance_of(seen, send) for send in sends if send.at_s <= last.at_s]
+    writers_after = {instance_of(seen, send) for send in sends if send.at_s > last.at_s}
+    return bool(writers_before) and writers_before[-1] != own_instance and writers_after == {own_instance}
 
 
 def _replaces(seen: Observations, *, new: _Consumer, old: _Consumer) -> bool:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from types import SimpleNamespace
 
 import pytest
@@ -41,6 +41,14 @@ def test_commit_that_repeats_an_offset_is_no_progress() -> None:
     for at_s, offset in ((6, 1), (7, 1), (16, 2)):
         run.commit(at_s, offset)
     assert timing.commit_interval_s(run.seen, "g", steady_s=5) == 10
+
+
+@pytest.mark.parametrize(("send_times", "expected_s"), [((15, 15.1), 30), ((6, 11, 16), 5), (range(6, 20), 1)])
+def test_producer_that_was_seen_to_send_only_once_is_expected_at_each_commit(send_times: Sequence[float], expected_s: float) -> None:
+    run = Run()
+    for at_s in send_times:
+        run.send(at_s, "a")
+    assert timing.send_interval_s(run.seen, steady_s=5, now_s=20, commit_interval_s=30) == expected_s
 
 
 def test_records_that_are_written_only_at_the_start_have_no_interval() -> None:

@@ -47,7 +47,7 @@ class Baseline:
                 steady_s=self._steady_s,
                 start_s=timing.start_time_s(seen),
                 commit_interval_s=commit_interval_s,
-                send_interval_s=timing.send_interval_s(seen, self._steady_s, time.time()),
+                send_interval_s=timing.send_interval_s(seen, self._steady_s, time.time(), commit_interval_s=commit_interval_s),
                 handling_s=timing.handling_s(seen, self._steady_s),
             )
         if self._flow is None:

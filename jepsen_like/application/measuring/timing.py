@@ -10,7 +10,7 @@ from itertools import pairwise
 from jepsen_like.application.activity import DATA_KEYS, ClientEvent, instance_of, since
 from jepsen_like.application.inputs.ledger import FedInput
 from jepsen_like.application.observations import Commit, Observations, Partition, grouped
-from jepsen_like.application.thresholds import KEEPING_UP_SHARE, ONE_COMMIT_SUFFICES_S
+from jepsen_like.application.thresholds import KEEPING_UP_SHARE, ONE_COMMIT_SUFFICES_S, STEADY_PRODUCER_S
 
 
 def start_time_s(seen: Observations) -> float:
@@ -50,12 +50,25 @@ def commit_interval_s(seen: Observations, group: str, steady_s: float) -> float 
     return max(intervals, default=None)
 
 
-def send_interval_s(seen: Observations, steady_s: float, now_s: float) -> float | None:
-    """Returns the longest time in which the application produced nothing, or None if it has not produced since `steady_s`."""
+def send_interval_s(seen: Observations, steady_s: float, now_s: float, *, commit_interval_s: float | None = None) -> float | None:
+    """Returns the longest time in which the application produced nothing, or None if it has not produced since `steady_s`.
+
+    Kafka Streams, for example, writes its aggregates only when it commits. The measurement may end after a single such burst of each
+    instance, which shows no whole interval. The commit interval is then the better estimate.
+    """
     times = sorted(send.at_s for send in since(seen.sends, steady_s))
     if not times:
         return None
-    return max(after_s - before_s for before_s, after_s in pairwise([steady_s, *times, now_s]))
+    longest_s = _longest_gap_s([steady_s, *times, now_s])
+    by_instance = grouped(since(seen.sends, steady_s), lambda send: instance_of(seen, send))
+    has_whole_interval = any(_longest_gap_s([send.at_s for send in sends]) >= STEADY_PRODUCER_S for sends in by_instance.values())
+    if longest_s < STEADY_PRODUCER_S or has_whole_interval:
+        return longest_s
+    return max(longest_s, commit_interval_s or 0.0)
+
+
+def _longest_gap_s(times: Sequence[float]) -> float:
+    return max((after_s - before_s for before_s, after_s in pairwise(times)), default=0.0)
 
 
 def handling_s(seen: Observations, steady_s: float) -> float | None:

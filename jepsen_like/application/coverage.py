@@ -41,6 +41,7 @@ def untested_texts(seen: Observations, logs: Logs, tested: _Tested, traces: Trac
     yield from _idle_clients(seen, tested)
     if traces is not None:
         yield from _unchecked_outputs(traces)
+        yield from _unnamed_topics(seen, traces)
     elif seen.deliveries and not is_verified:
         yield "Whether the fetched records were processed. That needs --input-topic, and --output-topic or --output-command."
     if seen.faults:
@@ -59,6 +60,14 @@ def _unchecked_outputs(traces: Traces) -> Iterator[str]:
             yield f"Losses in {name}, because only some of the inputs reach it, and they all reach another output too."
         elif count.varies is not None:
             yield f"The loss of some of an input's records in {name}, because an id appears {count.varies} there. Declare --output-count."
+
+
+def _unnamed_topics(seen: Observations, traces: Traces) -> Iterator[str]:
+    """Yields the topics that the application writes for others to read, but that the user has not named as outputs."""
+    written = {send.partition.topic for send in seen.sends}
+    read = {position.partition.topic for position in seen.positions}
+    for topic in sorted(written - read - set(traces.pipeline.outputs.topics)):
+        yield f"The records in topic {topic}, because --output-topic does not name it."
 
 
 def _missed_faults(seen: Observations, tested: _Tested) -> Iterator[str]:
@@ -92,7 +101,7 @@ def _idle_clients(seen: Observations, tested: _Tested) -> Iterator[str]:
 def _missing_faults(seen: Observations, logs: Logs) -> Iterator[str]:
     """Yields the kinds of fault that would have been relevant to this application, but that the run did not have."""
     if not any(fault.instance for fault in seen.faults):
-        yield "Crashes of the application. The default faults include them with --instances or an input."
+        yield "Crashes of the application. The default faults include them with --instances or an input, unless you give --no-crash."
     elif seen.member_events and all(process.instance == 1 for process in seen.processes):
         yield "A zombie whose partitions another instance has taken over. That needs --instances 2."
     if any(send.header.is_transactional for send in seen.sends) and Outcome.ABORTED not in logs.outcomes.values():

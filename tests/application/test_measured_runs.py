@@ -77,10 +77,17 @@ def test_late_output_behind_an_api_and_a_branch_with_two_records_pass(tmp_path: 
     assert json.loads(accepted[0]["value"]) == {"id": accepted[0]["id"], "key": accepted[0]["key"]}
 
 
-def test_service_that_rejects_every_input_is_a_setup_problem(tmp_path: Path) -> None:
-    done = run_service(tmp_path, "--output-topic", "orders.DLT", "--output-match", "any", "--env", "REJECT_TO=orders.DLT")
+@pytest.mark.parametrize(
+    ("arguments", "text"),
+    [
+        (("--output-topic", "orders.DLT", "--env", "REJECT_TO=orders.DLT"), "every input went to orders.DLT"),
+        (("--output-topic", "decline", "--guarantee", "at-most-once"), "writes to declined, but not to the output decline"),
+    ],
+)
+def test_output_that_would_stay_unchecked_is_a_setup_problem(tmp_path: Path, arguments: tuple[str, ...], text: str) -> None:
+    done = run_service(tmp_path, "--output-match", "any", *arguments)
     assert done.returncode == 3, done.stdout + done.stderr
-    assert "every input went to orders.DLT" in report_of(tmp_path)["reason"]
+    assert text in report_of(tmp_path)["reason"]
 
 
 def test_output_topic_that_was_not_named_is_a_setup_problem(tmp_path: Path) -> None:

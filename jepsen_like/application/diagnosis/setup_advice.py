@@ -51,6 +51,7 @@ _ADVICE_BY_SYMPTOM = {
         "If that is by design, declare the range with --output-count, such as 1-3, or use an output command that prints one line for "
         "each processed input."
     ),
+    Symptom.MISNAMED_OUTPUT: "Correct --output-topic. If both names are right, add the other topic to --output-topic or to --topics.",
     Symptom.ONLY_DEAD_LETTERS: _FORMAT_ADVICE,
     Symptom.REORDERED_OUTPUT: "If the application does not keep the order of each key by design, leave out --ordered.",
 }
@@ -60,7 +61,7 @@ def with_advice(problem: SetupProblem, seen: Observations, logs: Logs, traces: T
     """Returns the problem together with the most likely remedy."""
     match problem.symptom:
         case Symptom.EXITED:
-            advice = _advice_from_log(problem.log)
+            advice = _advice_from_log(problem.log) or ("" if seen.requests else f"It never connected to a broker. {_BOOTSTRAP_ADVICE}")
         case Symptom.NO_REQUEST if seen.processes and all(process.end is End.EXITED for process in seen.processes):
             advice = _advice_from_log(problem.log) or _DETACHED_ADVICE
         case Symptom.NO_REQUEST:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import difflib
 import math
 import time
 from collections.abc import Sequence
@@ -24,6 +25,8 @@ from jepsen_like.application.running.watch import Watch
 from jepsen_like.application.settings import Application
 
 _MEASURING = "measuring without faults"
+_SIMILAR_NAMES = 0.8
+"""The similarity from which one name is taken for a misspelling of another, on difflib's scale from 0 to 1."""
 
 
 class Sampling:
@@ -50,6 +53,7 @@ class Sampling:
         """Gives the flow its expectation, and checks the sample against it."""
         flow = self._flow
         self._require_regular_output()
+        self._require_right_names()
         with self._watch.now() as seen:
             was_fetched_twice = timing.was_fetched_twice(seen, steady_s)
             flow.expectation = expectation_of(self._outputs, self._appearances(), was_fetched_twice=was_fetched_twice)
@@ -172,6 +176,16 @@ class Sampling:
         if regular_names and reached.isdisjoint(regular_names):
             text = f"Without any fault, every input went to {' or '.join(sorted(reached))}, and none to {' or '.join(regular_names)}."
             raise SetupFailed(Symptom.ONLY_DEAD_LETTERS, text)
+
+    def _require_right_names(self) -> None:
+        """Raises `SetupFailed` if a named topic is empty while the application writes to one with nearly the same name."""
+        with self._watch.now() as seen:
+            written = {send.partition.topic for send in seen.sends}
+            read = {position.partition.topic for position in seen.positions}
+        unnamed = written - read - {*self._outputs.topics, *self._application.topics}
+        for topic in sorted(set(self._outputs.topics) - written):
+            for other in difflib.get_close_matches(topic, unnamed, n=1, cutoff=_SIMILAR_NAMES):
+                raise SetupFailed(Symptom.MISNAMED_OUTPUT, f"The application writes to {other}, but not to the output {topic}.")
 
     def _failure(self, symptom: Symptom, count: int, what: str) -> SetupFailed:
         """Returns the error for a sample of which `count` inputs break the expectation, and restricts the analysis to the sample."""

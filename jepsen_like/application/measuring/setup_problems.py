@@ -26,6 +26,7 @@ class Symptom(enum.Enum):
     OUTPUT_COMMAND_FAILED = "output-command-failed"
     NO_OUTPUT = "no-output"
     MISSING_OUTPUT = "missing-output"
+    MISNAMED_OUTPUT = "misnamed-output"
     ONLY_DEAD_LETTERS = "only-dead-letters"
     VARYING_OUTPUT = "varying-output"
     REPEATED_OUTPUT = "repeated-output"

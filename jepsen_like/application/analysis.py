@@ -119,8 +119,19 @@ class _Analysis:
         findings = []
         for finding in findings_of(with_remedies_for_hangs(self._seen, self._incidents)):
             client_id = None if finding.client is None else self._seen.identity(finding.client).client_id
-            findings.append(attrs.evolve(finding, allowed_by=self._criteria.allowance(finding.kind.name, client_id)))
+            allowed_by = self._criteria.allowance(finding.kind.name, client_id)
+            if not allowed_by and self._has_removed_duplicates(finding):
+                allowed_by = "the output, which shows that the application removes these duplicates"
+            findings.append(attrs.evolve(finding, allowed_by=allowed_by))
         return findings
+
+    def _has_removed_duplicates(self, finding: Finding) -> bool:
+        """Whether a producer's duplicates are only in topics that the application reads itself, and none of them has reached an output."""
+        if finding.kind.name != kinds.DUPLICATED.name or self._traces is None or self._comparison is None or self._comparison.repeated:
+            return False
+        written = {send.partition.topic for send in self._seen.sends if send.client == finding.client}
+        read = {delivery.partition.topic for delivery in self._seen.deliveries}
+        return written <= read.difference(self._traces.pipeline.outputs.topics)
 
     def _final_state(self) -> FinalState:
         seen = self._seen

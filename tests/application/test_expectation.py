@@ -121,6 +121,16 @@ def test_input_that_waits_in_a_retry_topic_is_lost_only_once_it_is_committed_the
     assert verdict(run).result is Result.FAILED
 
 
+@pytest.mark.parametrize(("is_read", "expected"), [(True, {}), (False, {"duplicated-by-retry": 1})])
+def test_duplicates_that_the_application_removes_do_not_break_exactly_once(is_read: bool, expected: dict[str, int]) -> None:
+    run = working()
+    run.send(21, [A], responds=False)
+    run.send(22, [A], created_s=[21], connection=2)
+    if is_read:
+        run.fetch(23, 0, 5, client="ledger")
+    assert causes(verdict(run, ONCE, command="curl", lines=[[each] for each in IDS])) == expected
+
+
 def test_interrupted_run_calls_nothing_lost(run: Run) -> None:
     write(run, 21, A, B)
     found = run.verdict(Ending(pipeline=pipeline_of(run), doubts=["The run was interrupted."]))

@@ -93,5 +93,7 @@ def test_input_is_exposed_from_its_commit_until_its_output_is_acknowledged() -> 
     outputs.update(run.seen.sends)
     exposures = list(find_exposures(run.seen, IDS, inputs=inputs, outputs=outputs, expectation=pipeline_of(run).expectation))
     assert [(each.record_id, each.committed_s, each.acknowledged_s) for each in exposures] == [(B, 22, math.inf), (C, 22, 23.001)]
+    run.seen.commits.append(attrs.evolve(run.seen.commits[0], group="slower", offset=1))
+    assert not list(find_exposures(run.seen, IDS, inputs=inputs, outputs=outputs, expectation=pipeline_of(run).expectation))
     run.restart(24)
     assert [was_hit_by_crash(run.seen, each) for each in exposures] == [True, False]

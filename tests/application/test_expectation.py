@@ -42,9 +42,7 @@ def test_outputs_that_every_id_reaches_without_faults_are_all_required(run: Run)
     write(run, 21, A, B, C, partition=AUDIT)
     found = verdict(run, topics=BOTH, sample=[A, B])
     assert causes(found) == {PARTIAL: 1}
-    assert (
-        "has only 1 record in invoices, but without faults each id appears once in invoices and once in audit" in found.findings[0].example
-    )
+    assert "is not in audit, although it has 1 record in invoices" in found.findings[0].example
     assert causes(verdict(run, topics=BOTH, sample=[A, B], match=Match.ANY)) == {}
 
 

@@ -125,12 +125,15 @@ def start_offsets_of(seen: Observations) -> dict[Partition, int]:
 
 
 def committed_offsets(logs: Logs, *, before_s: float) -> dict[Partition, int]:
-    """Returns the highest offset that any group had committed in each partition before a time."""
-    highest: dict[Partition, int] = {}
+    """Returns the offset that every group of each partition had reached before a time. Any of them may be the one that writes an output."""
+    highest: dict[tuple[Partition, str], int] = {}
     for commit in logs.commits:
-        if commit.at_s < before_s:
-            highest[commit.partition] = max(commit.offset, highest.get(commit.partition, 0))
-    return highest
+        offset = commit.offset if commit.at_s < before_s else 0
+        highest[commit.partition, commit.group] = max(offset, highest.get((commit.partition, commit.group), 0))
+    lowest: dict[Partition, int] = {}
+    for (partition, _), offset in highest.items():
+        lowest[partition] = min(offset, lowest.get(partition, offset))
+    return lowest
 
 
 def was_skipped(seen: Observations, fed: FedInput, records: Sequence[SentRecord], start_offsets: dict[Partition, int]) -> bool:

@@ -33,7 +33,7 @@ def find_exposures(
     commits = _advancing_commits(seen)
     for record_id in ids:
         appended = [record for record in inputs.sent(record_id) if record.send.offset is not None]
-        commit = _first_covering(commits, appended[0]) if appended else None
+        commit = _final_commit(commits, appended[0]) if appended else None
         if commit is None:
             continue
         acknowledged_s = _acknowledged_s(outputs.sent(record_id), expectation)
@@ -51,21 +51,26 @@ def was_hit_by_crash(seen: Observations, exposure: Exposure) -> bool:
     return False
 
 
-def _advancing_commits(seen: Observations) -> dict[Partition, list[Commit]]:
-    """Returns the accepted plain commits of each partition that raised its offset, so each list is in order of offset and of time."""
-    advancing: dict[Partition, list[Commit]] = {}
+def _advancing_commits(seen: Observations) -> dict[Partition, dict[str, list[Commit]]]:
+    """Returns the accepted plain commits that raised an offset, by partition and group. Each list is in order of offset and of time."""
+    advancing: dict[Partition, dict[str, list[Commit]]] = {}
     for commit in seen.commits:
         if commit.is_accepted and not commit.is_transactional:
-            earlier = advancing.setdefault(commit.partition, [])
+            earlier = advancing.setdefault(commit.partition, {}).setdefault(commit.group, [])
             if not earlier or commit.offset > earlier[-1].offset:
                 earlier.append(commit)
     return advancing
 
 
-def _first_covering(commits: dict[Partition, list[Commit]], record: SentRecord) -> Commit | None:
-    in_partition = commits.get(record.send.partition, [])
-    index = bisect_right(in_partition, record.offset, key=lambda commit: commit.offset)
-    return in_partition[index] if index < len(in_partition) else None
+def _final_commit(commits: dict[Partition, dict[str, list[Commit]]], record: SentRecord) -> Commit | None:
+    """Returns the commit after which no group would read a record again. Until then, a group may still owe its output."""
+    covering = []
+    for of_group in commits.get(record.send.partition, {}).values():
+        index = bisect_right(of_group, record.offset, key=lambda commit: commit.offset)
+        if index == len(of_group):
+            return None
+        covering.append(of_group[index])
+    return max(covering, key=lambda commit: commit.at_s, default=None)
 
 
 def _acknowledged_s(attempts: Sequence[SentRecord], expectation: Expectation) -> float:

@@ -155,7 +155,11 @@ class Diagnosis:
         """Returns what the output lacks of an id, as the rest of a sentence that begins with the id."""
         if record_id not in self._traces.appearances:
             return "is not in the output"
-        return f"has only {self._records_of(record_id)}, but without faults {self._traces.pipeline.expectation}"
+        expectation = self._traces.pipeline.expectation
+        reached = {appearance.output for appearance in self._traces.appearances[record_id]}
+        if lacking := [name for name in expectation.required if name not in reached]:
+            return f"is not in {' or '.join(lacking)}, although it has {self._records_of(record_id)}"
+        return f"has only {self._records_of(record_id)}, but without faults {expectation}"
 
     def _records_of(self, record_id: str) -> str:
         """Returns, for example, `2 records in invoices and 1 record in audit`."""

@@ -157,6 +157,8 @@ class Histories:
 
         if (commit := history.commit) is not None:
             how = " in a transaction" if commit.is_transactional else ""
+            if any(other.group != commit.group for other in self._commits[commit.partition]):
+                how += f" for group {commit.group}"
             yield Event(commit.at_s, f"{commit.client} committed offset {commit.offset} of {commit.partition}{how}.")
 
     def _appended_events(self, attempt: SentRecord) -> Iterator[Event]:

@@ -44,7 +44,7 @@ def _cluster_text(options: Options) -> str:
 
 
 def _input_text(source: Input) -> str:
-    parts = [source.command or f"topic {source.topic}"]
+    parts = [f"topic {source.topic}" if source.command is None else " ".join(source.command.split())]
     if source.poison is not None:
         parts.append("with a poison record")
     if source.has_duplicates:

@@ -11,7 +11,7 @@ import click
 from click.core import ParameterSource
 
 from raftkafka.cli import instance_options
-from raftkafka.cli.config_file import load_config
+from raftkafka.cli.config_file import load_config, with_tables_of_file
 from raftkafka.cli.input_options import INPUT_NEEDS, INPUT_OPTIONS, INPUTS, check_input_options, input_of
 from raftkafka.cli.output_options import OUTPUT_NEEDS, OUTPUT_OPTIONS, outputs_of
 
@@ -151,7 +151,7 @@ def application_of(context: click.Context) -> Application:
     from raftkafka.cluster.advertising import checked_host
     from raftkafka.cluster.layout import ClusterError
 
-    values = context.params
+    values = with_tables_of_file(context)
     given = given_options(context)
     may_crash = not given.isdisjoint(_CRASH_BY_DEFAULT) if values["crash"] is None else values["crash"]
     if values["outage"] and not may_crash:

@@ -15,6 +15,9 @@ import click
 from raftkafka.cluster.repeated_options import is_on_command_line, warn
 
 MAX_BYTES = 1 << 20
+_EXTENDED_TABLES = ("env", "input-header")
+"""The command line adds to these tables. It replaces any other list or table."""
+_REPLACED_PAIRS = "raftkafka.pairs_of_the_file"
 
 
 def load_config(context: click.Context, parameter: click.Parameter, path: Path | None) -> Path | None:
@@ -51,12 +54,24 @@ def load_config(context: click.Context, parameter: click.Parameter, path: Path |
             option.type_cast_value(context, defaults[option.name or ""])
         except click.BadParameter as error:
             raise click.UsageError(f"{path}: {written}: {error.message}") from None
-        if option.multiple and is_on_command_line(context, option):
+        if name in _EXTENDED_TABLES and is_on_command_line(context, option):
+            context.meta.setdefault(_REPLACED_PAIRS, {})[option.name] = defaults[option.name or ""]
+        elif option.multiple and is_on_command_line(context, option):
             warn(f"--{name} on the command line replaces all values of {written} in {path}.")
     if not defaults:
         raise click.UsageError(f"{path} has no keys.")
     context.default_map = defaults
     return path
+
+
+def with_tables_of_file(context: click.Context) -> dict[str, Any]:
+    """Returns the values of all options, in which the file's variables and headers stay unless the command line has the same name."""
+    values = dict(context.params)
+    for option_name, file_pairs in context.meta.get(_REPLACED_PAIRS, {}).items():
+        given_names = {pair.partition("=")[0] for pair in values[option_name]}
+        kept = [pair for pair in file_pairs if pair.partition("=")[0] not in given_names]
+        values[option_name] = (*kept, *values[option_name])
+    return values
 
 
 def _option_name(keys: tuple[str, ...]) -> str:

@@ -142,16 +142,18 @@ def test_toml_file_sets_the_options_and_the_command_line_overrides_it(tmp_path: 
     (tmp_path / "chaos.toml").write_text(
         'run = "./app"\ninstances = 2\nguarantee = "exactly-once"\nallow = ["retry-storm:billing"]\n'
         '[input]\ntopic = "orders"\nfile = "orders.jsonl"\n[input.header]\nce.id = "{id}"\n'
-        '[output]\ncommand = "psql"\n[set]\nnum.partitions = 6\n'
+        '[output]\ncommand = "psql"\ncount = 2\n[set]\nnum.partitions = 6\n[env]\nA = "file"\nB = "file"\n'
     )
-    result = CliRunner().invoke(commands, ["chaos", "--config", str(tmp_path / "chaos.toml"), "--instances", "3"])
+    result = CliRunner().invoke(commands, ["chaos", "--config", str(tmp_path / "chaos.toml"), "--instances", "3", "--env", "B=given"])
     assert result.exit_code == 0, result.output
     ((application, options),) = runs
     assert (application.instances, application.may_crash, application.directory) == (3, True, tmp_path)
     assert (application.allowed, options.settings) == ([("retry-storm", "billing")], {"num.partitions": "6"})
     assert application.input is not None
     assert next(make_records(application.input)).headers == (Header("ce.id", "order-1"),)
+    assert application.variables == {"A": "file", "B": "given"}
     assert application.outputs is not None
+    assert application.outputs.counts == {"the output command": (2, 2)}
     assert (application.input.records[0].id, application.outputs.guarantee) == ("order-1", Guarantee.EXACTLY_ONCE)
 
 

@@ -75,11 +75,11 @@ ENOUGH_REPLICAS = 3
 # Transactions
 
 MIN_TRANSACTIONS = 10
-"""Fewer transactions could alternate with the commits of an unrelated consumer by chance."""
+"""Fewer transactions could alternate with the commits of an unrelated consumer by coincidence."""
 ALTERNATING_SHARE = 0.85
 """If a plain commit follows this share of all transactions, both come from one loop. The rest allows for aborts during faults."""
 MAX_COMMITS_PER_TRANSACTION = 3
-"""A loop may retry its commit or split it by partition. A consumer that commits more often would fill every gap by chance."""
+"""A loop may retry its commit or split it by partition. A consumer that commits more often would fill every gap by coincidence."""
 
 # Consumers and their groups
 

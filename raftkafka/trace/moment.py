@@ -71,7 +71,7 @@ def _of_violation(trace: Trace, events: Sequence[_Event], invariant: str, text: 
 
 
 def _of_named_record(trace: Trace, text: str, *, is_lost: bool) -> int | None:
-    """Returns when the record that a violation's text names was lost or appended. Of a duplicate's two offsets, the second counts."""
+    """Returns when the record that a violation's text names was lost or appended. For a duplicate, the second offset counts."""
     traced_partitions = {replica["subject"] for replica in trace["replicas"]}
     partitions = [name for name in PARTITION_NAME.findall(text) if name in traced_partitions]
     match = OFFSET.search(text)

@@ -83,7 +83,7 @@ class Effects:
 
 
 def has_outlived(seen: Observations, fault: FaultSpan) -> bool:
-    """Whether the instance went on sending requests although the fault should have ended or paused it.
+    """Whether the instance kept sending requests although the fault should have ended or paused it.
 
     That happens if the command is only a client, such as that of Docker, and the application is the child of a daemon.
     """

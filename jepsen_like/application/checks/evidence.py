@@ -61,7 +61,7 @@ def _why_instances_are_out_of_reach(seen: Observations) -> str | None:
     for fault in seen.faults:
         if fault.instance is not None and has_outlived(seen, fault):
             return (
-                f"At {seen.when(fault.at_s)}, the run tried to {fault.text}, but the instance went on sending requests. If the application "
+                f"At {seen.when(fault.at_s)}, the run tried to {fault.text}, but the instance kept sending requests. If the application "
                 "runs in a container or under a daemon, name it with --container, or give --kill-command and --pause-command. "
                 "--no-crash omits these faults."
             )

@@ -61,7 +61,7 @@ class _Abort:
 
 
 def check_aborted_input(seen: Observations, logs: Logs, *, except_topics: Collection[str]) -> Iterator[Incident]:
-    """Finds the aborts after which a processor went on without processing their input again.
+    """Finds the aborts after which a processor continued without processing their input again.
 
     A correct processor fetches the input again, or sends the same output or the same offsets again.
     """

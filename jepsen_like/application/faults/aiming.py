@@ -59,7 +59,7 @@ def await_condition(
 class Aim:
     """The aim of one fault at one instance. Each `await_` method returns whether its moment has come.
 
-    The brokers close the connection of a held request after `held_ms`. They go on holding requests back until `release`.
+    The brokers close the connection of a held request after `held_ms`. They keep holding requests back until `release`.
     """
 
     def __init__(self, fault: ActiveFault, instance: Instance, *, watch: Watch, flow: Flow | None, held_ms: int) -> None:

@@ -233,7 +233,7 @@ class Search:
 def has_worked_since(seen: Observations, begin_s: float) -> bool:
     """Whether the application has moved records since a time. One that produces all the time must have produced.
 
-    Fetches alone would prove too little, because a library may go on prefetching for an application that hangs.
+    Fetches alone would prove too little, because a library may keep prefetching for an application that hangs.
     """
     if activity.produces_steadily(seen.measured):
         return any(not send.has_failed for send in activity.since(seen.sends, begin_s))

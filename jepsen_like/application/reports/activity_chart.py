@@ -85,7 +85,7 @@ def _client_row(plot: _Plot, section: ClientSection, *, top: int) -> str:
 def _time_axis(plot: _Plot) -> str:
     """Returns labels at round numbers of seconds."""
     step_s = _TICK_UNIT_S * (1 + int(plot.length_s // (_TICK_UNIT_S * _MAX_TICKS)))
-    last_s = int(plot.length_s * 0.98)  # a label at the very edge would be cut off
+    last_s = int(plot.length_s * 0.98)  # a label at the very edge would be clipped
     labels = []
     for second in range(0, last_s + 1, step_s):
         x = plot.x(plot.start_s + second)

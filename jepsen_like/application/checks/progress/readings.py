@@ -64,7 +64,7 @@ def end_offset_at(logs: Logs, partition: Partition, at_s: float) -> int:
 def has_loaded_and_rests(logs: Logs, reading: Reading) -> bool:
     """Whether a consumer without a group read the records that existed, up to the end of the partition, and then stopped fetching.
 
-    Kafka Streams restores a state store in this way. A consumer that went on to receive new records follows the partition instead.
+    Kafka Streams restores a state store in this way. A consumer that continued to receive new records follows the partition instead.
     """
     last = reading.last_position
     if reading.group is not None or last.error:

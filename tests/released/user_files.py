@@ -2,8 +2,8 @@
 
     .venv/bin/python -m tests.released.user_files 0.4.0 99e4e3bd
 
-The result is `VERSION/user-files.tar.xz`, with one folder for each kind of file. The files are packed so that a developer does not update them along
-with the product: they stand for the copies that users have made.
+The result is `VERSION/user-files.tar.xz`, with one folder for each kind of file. The files are packed so that a developer does not update
+them along with the product: they stand for the copies that users have made.
 """
 
 from __future__ import annotations

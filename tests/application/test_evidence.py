@@ -262,3 +262,14 @@ def test_instance_that_exits_for_good_fails_even_if_crashes_are_allowed(codes: t
     run.seen.processes += (Process(instance=2, at_s=0, until_s=12, end=End.EXITED, exit_code=code) for code in codes)
     verdict = run.verdict(criteria=Criteria(allowed=[("application-crashed", None)]))
     assert [each.kind.name for each in verdict.findings if verdict.criteria.fails(each)] == ["stopped-working"]
+
+
+@pytest.mark.parametrize(("gap_s", "expected"), [(0.1, {"stopped-working": 1}), (4, {})])
+def test_only_a_steady_producer_is_blamed_for_stopping_together_with_its_leader(gap_s: float, expected: dict[str, int]) -> None:
+    run = Run()
+    run.seen.healed_s = 60
+    run.seen.faults[:] = [attrs.evolve(run.fault, at_s=50, until_s=55)]
+    for number in range(12):
+        run.send(50 - (11 - number) * gap_s, [str(number)])
+    run.elect(51, 2, lost_s=50)
+    assert run.found() == expected

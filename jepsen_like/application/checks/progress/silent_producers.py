@@ -6,6 +6,7 @@ A producer whose last attempt succeeded has finished, unless it stopped at the v
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import pairwise
 
 from jepsen_like.application import thresholds
 from jepsen_like.application.checks.progress import clients
@@ -76,6 +77,10 @@ def _stopped_with_its_leader(seen: Observations, logs: Logs, sends: Sequence[Sen
     recent = sends[-thresholds.RECENT_SENDS :]
     last_s = sends[-1].at_s
     if len(recent) < thresholds.MIN_STEADY_SENDS or last_s > seen.healed_s:
+        return False
+    # A producer that writes only now and then, such as that of Kafka Connect's status topic, may fall silent at any time.
+    longest_gap_s = max(after.at_s - before.at_s for before, after in pairwise(recent))
+    if longest_gap_s > thresholds.STEADY_PRODUCER_S:
         return False
     usual_gap_s = (last_s - recent[0].at_s) / len(recent)
     tolerance_s = max(thresholds.SAME_MOMENT_S, 2 * usual_gap_s)

@@ -68,7 +68,11 @@ def test_counting_votes_from_other_directories_is_detected() -> None:
         _run_seeds(0, "wiping", Rule.IDENTIFY_VOTERS_BY_DIRECTORY)
 
 
-@pytest.mark.parametrize("rule", FIRST_FAILING_SEED, ids=lambda rule: rule.name.lower())
+@pytest.mark.parametrize(
+    "rule",
+    [pytest.param(rule, marks=[pytest.mark.long] if rule is Rule.CHECK_PREVIOUS_ENTRY else []) for rule in FIRST_FAILING_SEED],
+    ids=lambda rule: rule.name.lower(),
+)
 def test_disabled_safety_rule_is_detected(rule: Rule) -> None:
     with pytest.raises(Violation):
         _run_seeds(FIRST_FAILING_SEED[rule], None, rule)

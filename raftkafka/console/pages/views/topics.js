@@ -88,7 +88,7 @@ function readersByTopic() {
 }
 
 function reader({ name, ...lag }) {
-  return h("span", { key: name, class: "reader" }, groupLink(name), " ", h("span", { class: "quiet" }, lagView(lag, (count) => t("topics.behind", { count }))));
+  return h("span", { key: name, class: "reader" }, groupLink(name), h("span", { class: "quiet" }, " ", lagView(lag, (count) => t("topics.behind", { count }))));
 }
 
 function openOne(root, name, tab) {

@@ -200,7 +200,7 @@ REST := long or java or go or node or browser or ((slow or cluster) and not esse
 PYTEST = PYTHONDONTWRITEBYTECODE= $(PY) -m pytest --durations-name=$@
 BY_FILE := -n auto --dist loadgroup --no-loadscope-reorder
 
-test: $(VENV)/.dev $(if $(filter tests,$(T)),,lint types layers) ## test every package, in about seven minutes | T=tests/raft (lint, types and all tests of a part)
+test: $(VENV)/.dev $(if $(filter tests,$(T)),,lint types layers) ## test every package, in about five minutes | T=tests/raft (lint, types and all tests of a part)
 ifeq ($(T),tests)
 	@echo "Collecting the tests, which can take a minute. Then each dot is a test that has passed."
 	@$(PYTEST) $(BY_FILE) -m 'not ($(REST))' tests

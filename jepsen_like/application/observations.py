@@ -342,6 +342,10 @@ class Observations:
         started = (each for each in reversed(self.processes) if each.instance == instance and each.at_s <= at_s)
         return next(started, _UNOBSERVED)
 
+    def latest_processes(self) -> list[Process]:
+        """Returns the latest process of each instance."""
+        return list({process.instance: process for process in self.processes}.values())
+
     def has_instance_fault(self, begin_s: float, end_s: float) -> bool:
         """Whether the run killed, restarted or paused an instance in this period."""
         return any(each.instance and each.at_s <= end_s and begin_s <= each.until_s for each in self.faults)

@@ -12,7 +12,7 @@ from jepsen_like.application.checks.lifecycle import is_fenced_zombie
 from jepsen_like.application.checks.progress import Backlog, GroupLag
 from jepsen_like.application.findings import counted
 from jepsen_like.application.logs import Logs
-from jepsen_like.application.observations import End, Observations, Partition, Process
+from jepsen_like.application.observations import End, Observations, Partition
 from jepsen_like.application.outputs.topics import SentRecord, TopicReader
 from jepsen_like.application.pipeline import Traces
 from jepsen_like.application.thresholds import MIN_OUTPUT_PATIENCE_S, OUTPUT_DELAY_FACTOR
@@ -57,7 +57,7 @@ def find_losses(seen: Observations, logs: Logs, traces: Traces, comparison: Comp
     if has_finished(seen):
         reason = f"the application exited at {seen.when(seen.end_s)}. Let it work until it gets SIGTERM."
         return _losses(missing, lost=_committed(logs, traces, missing, before_s=math.inf), reason=reason)
-    if state.stuck or any(process.end is End.EXITED for process in _last_processes(seen)):
+    if state.stuck or any(process.end is End.EXITED for process in seen.latest_processes()):
         return Losses(lost=missing)
     # The application is still at work, so an input is lost only if the application has finished with it.
     overdue_s = seen.end_s - overdue_after_s(seen)
@@ -118,16 +118,11 @@ def without_answered_by_output(seen: Observations, backlogs: Sequence[Backlog]) 
 
 def has_finished(seen: Observations) -> bool:
     """Whether the application ended the run by exiting without an error."""
-    processes = _last_processes(seen)
+    processes = seen.latest_processes()
     for process in processes:
         if process.end is not End.EXITED or process.exit_code or is_fenced_zombie(seen, process):
             return False
     return bool(processes)
-
-
-def _last_processes(seen: Observations) -> list[Process]:
-    """Returns the latest process of each instance."""
-    return list({process.instance: process for process in seen.processes}.values())
 
 
 def _losses(missing: Sequence[str], *, lost: Sequence[str], reason: str) -> Losses:

@@ -177,7 +177,7 @@ class Search:
     def _absent_processes(self, seen: Observations) -> list[Process]:
         """Returns the latest process of each instance that is down, still starting, or not back at work after a pause."""
         absent = []
-        for process in {process.instance: process for process in seen.processes}.values():
+        for process in seen.latest_processes():
             has_finished = process.end is End.EXITED and not process.exit_code and not process.pauses
             if has_finished or process in self._given_up:
                 continue

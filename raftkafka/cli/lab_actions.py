@@ -26,7 +26,7 @@ from raftkafka.teaching.labs.plan_authors import PlanAuthors
 from raftkafka.teaching.labs.product_use import with_product_use_flagged
 from raftkafka.teaching.labs.projects.project import Project
 from raftkafka.teaching.labs.real_nodes import SavedSolution, save_solutions
-from raftkafka.teaching.labs.report import Report
+from raftkafka.teaching.labs.report import UNKNOWN_CASE, Report
 from raftkafka.teaching.labs.roster import read_roster
 from raftkafka.teaching.labs.submissions import FAULT_PLAN, Submission, exercise_of, find_submissions, is_fault_plan, read_submission
 from raftkafka.trace.page import page
@@ -71,22 +71,23 @@ class LabActions:
             raise LabError(self._say("file-exists", file=path)) from None
         click.echo(self._say("started", file=path, command=self._command("check", str(path))))
 
-    def check(self, files: Sequence[Path], *, seeds: int) -> bool:
-        """Prints the report for each file, and returns whether they all passed."""
-        jobs = {path: self._job_for_file(path, seeds=seeds) for path in files or self._files_here()}
+    def check(self, files: Sequence[Path], *, seeds: int, case: str | None = None) -> bool:
+        """Prints the report for each file, and returns whether they all passed. `case` names the only run to play."""
+        jobs = {path: attrs.evolve(self._job_for_file(path, seeds=seeds), case=case) for path in files or self._files_here()}
+        for path, job in jobs.items():
+            if case is not None and job.lab == FAULT_PLAN:
+                raise LabError(self._say("plan-has-no-cases", file=path))
         all_passed = True
         for path, job in jobs.items():
             click.echo(printable_lines(self._say("checking", file=path)), err=True)
             ((_, report),) = grade_in_processes([job], parallel=1)
+            if report.status == UNKNOWN_CASE:
+                raise LabError(report.text)
             report = self._reviewed(job, report)
             click.echo(f"\n{report.text}")
-            suffix, hint = (".html", "plan-page") if job.lab == FAULT_PLAN else (".failure.html", "page")
-            page_path = path.with_suffix(suffix)
-            if report.trace is None:
-                page_path.unlink(missing_ok=True)  # It shows an earlier version of the solution.
-            else:
-                page_path.write_text(page(str(report.trace.get("title", path.name)), report.trace), encoding="utf-8")
-                click.echo(printable_lines(self._say(hint, file=f"{page_path.absolute().as_uri()}?lang={self._language}")))
+            if case is None and report.explained_run is not None:
+                click.echo(printable_lines(self._say("rerun", command=self._command("check", str(path), "--case", report.explained_run))))
+            self._write_page(path, job, report)
             all_passed &= report.passed
         return all_passed
 
@@ -168,6 +169,21 @@ class LabActions:
             click.echo(printable_lines(self._say("unlisted", student=student.name)))
         write_grades(Gradebook(handed_in, reports, assigned, self._language), outputs)
         click.echo(self._say("graded", count=len(reports), files=", ".join(map(str, outputs.paths))))
+
+    def _write_page(self, path: Path, job: Job, report: Report) -> None:
+        """Writes the report's trace beside the student's file, and prints its address."""
+        if job.lab == FAULT_PLAN:
+            suffix, hint = ".html", "plan-page"
+        elif job.case is not None:
+            suffix, hint = ".run.html", "run-page"
+        else:
+            suffix, hint = ".failure.html", "page"
+        page_path = path.with_suffix(suffix)
+        if report.trace is None:
+            page_path.unlink(missing_ok=True)  # It shows an earlier version of the solution.
+        else:
+            page_path.write_text(page(str(report.trace.get("title", path.name)), report.trace), encoding="utf-8")
+            click.echo(printable_lines(self._say(hint, file=f"{page_path.absolute().as_uri()}?lang={self._language}")))
 
     def _reviewed(self, job: Job, report: Report) -> Report:
         """Flags the use of the product here, because a solution can change anything in its own process."""

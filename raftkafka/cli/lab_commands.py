@@ -95,13 +95,16 @@ def start(actions: LabActions, name: str, student: str | None) -> None:
 @click.argument("files", nargs=-1, type=click.Path(path_type=Path))
 @seeds_option
 @stage_option
-def check(actions: LabActions, files: tuple[Path, ...], seeds: int) -> bool:
+@click.option("--case", metavar="NAME", help="Play only this run, such as figure-8 or random-2-7, and write its page even if it passes.")
+def check(actions: LabActions, files: tuple[Path, ...], seeds: int, case: str | None) -> bool:
     """Grade your solutions, and explain what fails.
 
     Without FILES, this checks every lab file in the current directory. For a failing run it writes a page, such as vote.failure.html. For a
     fault plan it writes the replay, fault-plan.html. The exit code is 1 unless every file scores 100.
+
+    With --case there is no score. The page is named like raft.run.html, and the exit code is 1 unless the run passes.
     """
-    return actions.check(files, seeds=seeds)
+    return actions.check(files, seeds=seeds, case=case)
 
 
 @lab_command("cluster")

@@ -1,4 +1,4 @@
-"""Prepares a failed run for the trace viewer, with the words of the labs in place of the simulator's."""
+"""Prepares a run of a lab for the trace viewer, with the words of the labs in place of the simulator's."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ SHOWN_US = 200_000
 
 
 def viewer_data(run: ClusterRun, *, title: str, language: str) -> dict[str, Any]:
-    """Returns the data of a page that opens at the wrong answer."""
+    """Returns the data of a page that opens at the wrong answer, or at the start of a run that has passed."""
     assert run.recorder is not None
     content = {**run.recorder.content(run.result), "title": title, "command": ""}
     focus, moment = Focus(view="raft" if run.is_raft_lab else "logs", partition=partition_of(run)), run.moment
@@ -29,10 +29,13 @@ def viewer_data(run: ClusterRun, *, title: str, language: str) -> dict[str, Any]
         caption = f"{moment.node}: {moment.problem.explanation(language)}"
         focus = attrs.evolve(focus, at_us=moment.at_us, nodes=(moment.node,), caption=caption)
         content["moment"] = {"at": moment.at_us, "from": max(0, moment.at_us - SHOWN_US), "to": moment.at_us + SHOWN_US}
-    verdict = say("labs.page-verdict", language)
-    violation = str(focus.caption) if run.damage is None else damage_text(run, language)
-    content["verdict"] = f"BROKEN: {verdict}"
-    content["violations"] = [{"invariant": verdict, "statement": "", "text": violation, "before": "", "after": ""}]
+    violation = str(focus.caption or "") if run.damage is None else damage_text(run, language)
+    if run.passed:
+        content["verdict"] = "passed"
+    else:
+        verdict = say("labs.page-verdict", language)
+        content["verdict"] = f"BROKEN: {verdict}"
+        content["violations"] = [{"invariant": verdict, "statement": "", "text": violation, "before": "", "after": ""}]
     content["faults"] = [[*row, translate(fault_name(Fault.parse(row[4])), language)] for row in content["faults"]]
     return in_all_languages({**content, **_reworded_events(content, violation, language), "focus": focus.as_json()})
 

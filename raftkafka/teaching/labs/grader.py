@@ -8,7 +8,8 @@ Invariants
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable, Iterable, Iterator, Sequence
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from fractions import Fraction
 
 import attrs
@@ -21,7 +22,19 @@ from raftkafka.teaching.labs.cluster_runs import ClusterRun, shrunken
 from raftkafka.teaching.labs.contracts import PROGRESS, SAFETY, WrongAnswer, mistake_in
 from raftkafka.teaching.labs.failure_page import viewer_data
 from raftkafka.teaching.labs.projects.grader import check_project
-from raftkafka.teaching.labs.report import Report, counts_row, damage_text, paragraph, problem_lines, trace_lines
+from raftkafka.teaching.labs.report import (
+    PlayedRun,
+    Report,
+    closing_line,
+    counts_row,
+    damage_text,
+    failed_runs_rows,
+    paragraph,
+    problem_lines,
+    result_row,
+    trace_lines,
+    unknown_case_report,
+)
 from raftkafka.teaching.labs.small_inputs import small_calls
 from raftkafka.teaching.labs.solution import Solution, SolutionError
 
@@ -42,6 +55,8 @@ class _Part:
     passed: int
     failed: int
     total: int
+    failed_names: Sequence[str] = ()
+    """The names of the simulated runs that failed."""
 
     @property
     def share(self) -> Fraction:
@@ -57,22 +72,27 @@ def check(
     seeds: int = DEFAULT_SEEDS,
     file_name: str | None = None,
     stages: Sequence[int] = (),
+    case: str | None = None,
     on_progress: Callable[[str], None] = lambda line: None,
 ) -> Report:
     """Returns the report for a student's file. It raises nothing for a mistake in that file. `on_progress` gets each row of the score.
 
     `stages` selects stages of a project, by default all. A lab has no stages, and is always graded whole.
+    `case` names a single run, as `Report.runs` does. Only that run is then played, and it has a trace even if it passes.
     """
     file_name = file_name or lab.file_name
     try:
         if not isinstance(lab, Lab):
-            return check_project(lab, source, language=language, seeds=seeds, stages=stages, file_name=file_name, on_progress=on_progress)
+            return check_project(
+                lab, source, language=language, seeds=seeds, stages=stages, case=case, file_name=file_name, on_progress=on_progress
+            )
         load = functools.partial(Solution, source, lab.functions, file_name=file_name)
-        return _Grading(lab, load, language, on_progress).run(seeds)
+        grading = _Grading(lab, load, language, on_progress)
+        return grading.run(seeds) if case is None else grading.run_single(case)
     except SolutionError as error:
-        lines = [lab.title(language), "", *problem_lines(error, language), "", say("labs.score", language, score=0)]
+        lines = [lab.title(language), "", *problem_lines(error, language), "", closing_line(language, score=0, case=case)]
         summary = printable_lines(" ".join(error.explanation(language).split()))
-        return Report(lab=lab.name, status="error", summary=summary, text=printable_lines("\n".join(lines)))
+        return Report(lab=lab.name, status="error", summary=summary, text=printable_lines("\n".join(lines)), case=case)
 
 
 class _Grading:
@@ -86,7 +106,8 @@ class _Grading:
         self._parts: list[_Part] = []
         self._wrong_calls: list[tuple[WrongAnswer | SolutionError, str]] = []
         """Each failed call, with the situation that it stands for."""
-        self._failed_runs: list[ClusterRun] = []
+        self._failed_runs: dict[str, ClusterRun] = {}
+        self._played: list[PlayedRun] = []
 
     def run(self, seeds: int) -> Report:
         """Runs all checks. Raises `SolutionError` if the file cannot be loaded or no call produces an answer."""
@@ -96,13 +117,42 @@ class _Grading:
         errors = [problem for problem, _ in self._wrong_calls if isinstance(problem, SolutionError)]
         if errors and not any(part.passed for part in self._parts):
             raise errors[0]
-        self._check_runs("scenarios", list(lab.scenarios), max_failures=len(lab.scenarios))
-        random_runs = [
-            Scenario(seed=seed, profile=lab.random_profile, plan=None, situation={language: say("labs.random-run", language, seed=seed)})
-            for seed in range(1, seeds + 1)
-        ]
+        self._check_runs("scenarios", self._fixed_scenarios(), max_failures=len(lab.scenarios))
+        random_runs = {f"random-{seed}": self._random_scenario(seed) for seed in range(1, seeds + 1)}
         self._check_runs("seeds", random_runs, max_failures=MAX_FAILED_SEEDS)
         return self._report()
+
+    def run_single(self, name: str) -> Report:
+        """Plays one simulated run, and returns a report with its trace and without a score. A failure is shrunk as in a full report."""
+        language, title, fixed = self._language, self._lab.title(self._language), self._fixed_scenarios()
+        match = re.fullmatch(r"random-([1-9][0-9]{0,8})", name)
+        scenario = self._random_scenario(int(match[1])) if match else fixed.get(name)
+        if scenario is None:
+            return unknown_case_report(self._lab.name, name, [", ".join([*fixed, "random-1", "random-2", "..."])], language)
+        run = ClusterRun(self._load, scenario, records=True)
+        if run.passed:
+            details = ["", paragraph(scenario.situation[language])]
+        else:
+            run = shrunken(self._load, run) or run
+            details = list(self._failure_lines(run))
+        lines = [title, "", result_row(run.passed, name), *details, "", closing_line(language, score=0, case=name)]
+        return Report(
+            lab=self._lab.name,
+            status="passed" if run.passed else "failed",
+            summary="" if run.passed else printable_lines(" ".join(self._summary(run).split())),
+            text=printable_lines("\n".join(lines)),
+            trace=viewer_data(run, title=f"{title} ({name})", language=language),
+            runs=[PlayedRun(name=name, stage=None, passed=run.passed)],
+            explained_run=None if run.passed else name,
+            case=name,
+        )
+
+    def _fixed_scenarios(self) -> dict[str, Scenario]:
+        return {f"scenario-{number}": scenario for number, scenario in enumerate(self._lab.scenarios, 1)}
+
+    def _random_scenario(self, seed: int) -> Scenario:
+        situation = {self._language: say("labs.random-run", self._language, seed=seed)}
+        return Scenario(seed=seed, profile=self._lab.random_profile, plan=None, situation=situation)
 
     def _check_calls(self, name: str, calls: list[tuple[Call, str]]) -> None:
         solution, passed, errors, failed_before = self._load(), 0, 0, len(self._wrong_calls)
@@ -122,18 +172,20 @@ class _Grading:
                 self._wrong_calls.append((WrongAnswer(call, answer, mistake, solution.printed), situation))
         self._add(_Part(name, passed, len(self._wrong_calls) - failed_before, len(calls)))
 
-    def _check_runs(self, name: str, scenarios: list[Scenario], *, max_failures: int) -> None:
-        passed = failed = 0
-        for scenario in scenarios:
+    def _check_runs(self, name: str, scenarios: Mapping[str, Scenario], *, max_failures: int) -> None:
+        passed = 0
+        failed: list[str] = []
+        for run_name, scenario in scenarios.items():
             run = ClusterRun(self._load, scenario)
+            self._played.append(PlayedRun(name=run_name, stage=None, passed=run.passed))
             if run.passed:
                 passed += 1
                 continue
-            self._failed_runs.append(run)
-            failed += 1
-            if failed >= max_failures:
+            self._failed_runs[run_name] = run
+            failed.append(run_name)
+            if len(failed) >= max_failures:
                 break
-        self._add(_Part(name, passed, failed, len(scenarios)))
+        self._add(_Part(name, passed, len(failed), len(scenarios), failed))
 
     def _add(self, part: _Part) -> None:
         if part.total:
@@ -141,16 +193,16 @@ class _Grading:
             self._on_progress(self._row(part))
 
     def _row(self, part: _Part) -> str:
-        return counts_row(part.name, self._language, passed=part.passed, failed=part.failed, total=part.total)
+        counts = counts_row(part.name, self._language, passed=part.passed, failed=part.failed, total=part.total)
+        return "\n".join([counts, *failed_runs_rows(part.failed_names, self._language)])
 
     def _report(self) -> Report:
         language = self._language
         score = int(100 * sum(WEIGHTS[part.name] * part.share for part in self._parts) / sum(WEIGHTS[part.name] for part in self._parts))
         violated = {problem.mistake.kind if isinstance(problem, WrongAnswer) else PROGRESS for problem, _ in self._wrong_calls}
-        violated.update(*(run.violated for run in self._failed_runs))
-        # A run that shows real damage teaches more than one that only has a wrong answer, and a short run is easier to read.
-        best = min(self._failed_runs, key=lambda run: (run.damage is None, SAFETY not in run.violated, run.result.events), default=None)
-        run = None if best is None else shrunken(self._load, best)
+        violated.update(*(run.violated for run in self._failed_runs.values()))
+        explained_run = min(self._failed_runs, key=lambda name: _teaching_rank(self._failed_runs[name]), default=None)
+        run = None if explained_run is None else shrunken(self._load, self._failed_runs[explained_run])
         lines = [
             self._lab.title(language),
             "",
@@ -169,7 +221,9 @@ class _Grading:
             makes_progress=PROGRESS not in violated,
             summary=printable_lines(" ".join(self._summary(run).split())),
             text=printable_lines("\n".join(lines)),
-            trace=None if run is None else viewer_data(run, title=self._lab.title(language), language=language),
+            trace=None if run is None else viewer_data(run, title=f"{self._lab.title(language)} ({explained_run})", language=language),
+            runs=self._played,
+            explained_run=explained_run,
         )
 
     def _summary(self, run: ClusterRun | None) -> str:
@@ -195,6 +249,11 @@ class _Grading:
                 explained.add(_kind_of(problem))
                 yield from _heading(say("labs.call-heading", language), situation)
                 yield from problem_lines(problem, language)
+
+
+def _teaching_rank(run: ClusterRun) -> tuple[bool, bool, int]:
+    """Ranks failed runs, best first. Real damage teaches more than a wrong answer alone, and a short run is easier to read."""
+    return run.damage is None, SAFETY not in run.violated, run.result.events
 
 
 def _kind_of(problem: WrongAnswer | SolutionError) -> str:

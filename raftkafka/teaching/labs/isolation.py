@@ -29,7 +29,7 @@ from raftkafka.operating_system import limit_cpu_time
 from raftkafka.teaching.fault_plans import check_plan
 from raftkafka.teaching.labs.catalog import load_exercises
 from raftkafka.teaching.labs.grader import check
-from raftkafka.teaching.labs.report import Report
+from raftkafka.teaching.labs.report import Report, closing_line
 from raftkafka.teaching.labs.submissions import FAULT_PLAN
 
 POLL_S = 0.05
@@ -50,6 +50,8 @@ class Job:
     time_limit_s: int
     memory_limit_mb: int
     stages: Sequence[int] = ()
+    case: str | None = None
+    """The name of the only run to play."""
     student: str | None = None
     """The student whose variant a fault plan must solve. None accepts the student that the plan names."""
 
@@ -120,7 +122,9 @@ class _Worker:
     def _unfinished(self, status: str) -> Report:
         job = self._job
         text = say(f"labs.{status}", job.language, seconds=job.time_limit_s, megabytes=job.memory_limit_mb, code=self._process.returncode)
-        return Report(lab=job.lab, status=status, summary=text, text=f"{text}\n\n{say('labs.score', job.language, score=0)}")
+        return Report(
+            lab=job.lab, status=status, summary=text, text=f"{text}\n\n{closing_line(job.language, score=0, case=job.case)}", case=job.case
+        )
 
 
 def _work(folder: Path) -> None:
@@ -131,7 +135,9 @@ def _work(folder: Path) -> None:
     if job.lab == FAULT_PLAN:
         report = _check_fault_plan(job)
     else:
-        report = check(labs[job.lab], job.source, language=job.language, seeds=job.seeds, file_name=job.file_name, stages=job.stages)
+        report = check(
+            labs[job.lab], job.source, language=job.language, seeds=job.seeds, file_name=job.file_name, stages=job.stages, case=job.case
+        )
     (folder / "report.json").write_text(json.dumps(report.as_json()))
 
 

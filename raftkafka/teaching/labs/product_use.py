@@ -41,7 +41,10 @@ def with_product_use_flagged(report: Report, source: str, language: str) -> Repo
     if line is None:
         return report
     code = re.split(r"\r\n?|\n", source)[line - 1].strip()[:200]
-    return flagged(report, say("labs.uses-product", language, line=line, code=code), language)
+    reason = printable_lines(say("labs.uses-product", language, line=line, code=code))
+    if report.case is not None:  # A single run has no score to withhold.
+        return Report(lab=report.lab, status=FLAGGED, summary=reason, text=paragraph(reason), case=report.case)
+    return flagged(report, reason, language)
 
 
 def flagged(report: Report, reason: str, language: str) -> Report:

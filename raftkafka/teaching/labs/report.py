@@ -5,10 +5,11 @@ from __future__ import annotations
 import re
 import textwrap
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
+from typing import Any, TypedDict
 
 import attrs
 
+from raftkafka.base.printable import printable_lines
 from raftkafka.base.texts import say, templates_of
 from raftkafka.teaching.labs.cluster_runs import ClusterRun
 from raftkafka.teaching.labs.contracts import WrongAnswer
@@ -36,6 +37,18 @@ _EFFECTS: Mapping[str, Sequence[str]] = {
 """The events with which a node acts on each function's answer. A trace shows them after the call, and other simultaneous events before."""
 
 
+UNKNOWN_CASE = "unknown-case"
+"""The status of a report for a name that no run has."""
+
+
+class PlayedRun(TypedDict):
+    """A scripted case or a random run. `lab check --case` accepts its `name`. A lab has no stages, so there `stage` is None."""
+
+    name: str
+    stage: int | None
+    passed: bool
+
+
 @attrs.frozen(kw_only=True)
 class Report:
     """`status` is `passed`, `failed`, `error`, or another word if grading did not finish. `text` is the whole report for the student."""
@@ -49,7 +62,12 @@ class Report:
     summary: str
     text: str
     trace: dict[str, Any] | None = None
-    """The viewer's data for the shrunken failing run."""
+    """The viewer's data for the shrunken failing run, or for the run that `case` names."""
+    runs: Sequence[PlayedRun] = attrs.field(factory=list)
+    explained_run: str | None = None
+    """The name of the failing run that `text` explains."""
+    case: str | None = None
+    """The name of the only run that was requested. Such a report is not a grade, and its `score` is always 0."""
 
     @property
     def passed(self) -> bool:
@@ -76,6 +94,23 @@ def counts_row(name: str, language: str, *, passed: int, failed: int, total: int
     skipped = total - passed - failed
     counts = say("labs.counts-skipped" if skipped else "labs.counts", language, passed=passed, failed=failed, skipped=skipped)
     return result_row(not failed, f"{say(f'labs.{name}', language)}: {counts}")
+
+
+def failed_runs_rows(names: Sequence[str], language: str) -> list[str]:
+    """Returns the row that names the failed runs of a group, or no row if all have passed."""
+    return [paragraph(say("labs.failed-runs", language, names=", ".join(names)), " " * 8)] if names else []
+
+
+def closing_line(language: str, *, score: int, case: str | None) -> str:
+    """Returns the last line of a report: the score, or the statement that a single run has none."""
+    return say("labs.score", language, score=score) if case is None else paragraph(say("labs.single-run", language, name=case))
+
+
+def unknown_case_report(lab: str, case: str, names: Sequence[str], language: str) -> Report:
+    """Returns the report that rejects a name. `names` has lines that list the valid names."""
+    summary = printable_lines(say("labs.unknown-case", language, lab=lab, name=repr(case)))
+    text = "\n".join([summary, *(paragraph(line, "  ") for line in names)])
+    return Report(lab=lab, status=UNKNOWN_CASE, summary=summary, text=text, case=case)
 
 
 def problem_lines(problem: WrongAnswer | SolutionError, language: str) -> Iterator[str]:

@@ -35,7 +35,9 @@ function buildSummary() {
   if (!trace.figures) return;
   const { violations: [first], rules } = localized(trace);
   box.className = first ? "broken" : trace.figures.lost ? "lossy" : "";
-  const parts = [textElement("h2", t(first ? "summary.broken" : trace.figures.lost ? "summary.lossy" : "summary.good"))];
+  const isPassedLab = trace.verdict === "passed";
+  const goodHeading = isPassedLab ? "summary.passed" : "summary.good";
+  const parts = [textElement("h2", t(first ? "summary.broken" : trace.figures.lost ? "summary.lossy" : goodHeading))];
   for (const rule of rules) {
     parts.push(sentence(t("summary.rule"), rule.sentence), sentence(t("summary.hazard"), rule.hazard));
   }
@@ -47,7 +49,7 @@ function buildSummary() {
     const buttons = textElement("div", "", "buttons");
     buttons.append(actionButton(t("summary.moment"), showMoment, "primary"), actionButton(t("why"), () => violation && showWhy(violation)));
     parts.push(buttons);
-  } else {
+  } else if (!isPassedLab) {
     parts.push(textElement("p", t(trace.figures.lost ? "summary.lost" : "summary.figures", trace.figures)));
   }
   if (trace.faults.length) {

@@ -7,6 +7,8 @@ from collections.abc import Iterator, Mapping
 from itertools import groupby
 from typing import Any
 
+import attrs
+
 from raftkafka.base.texts import say, translate
 from raftkafka.simulation.events import US_PER_SECOND
 from raftkafka.teaching.labs.failure_page import SHOWN_US
@@ -47,17 +49,13 @@ def explanation_lines(run: ProjectRun, language: str) -> Iterator[str]:
 
 
 def viewer_data(run: ProjectRun, *, title: str, language: str) -> dict[str, Any]:
-    """Returns the data of a page that opens at the moment of the failure."""
+    """Returns the data of a page that opens at the moment of the failure, or at the start of a run that has passed."""
     finding, subject = run.finding, run.checker.SUBJECT
-    assert finding is not None and run.recorder is not None
-    text, verdict = translate(finding.text, language), say(f"projects.verdict-{finding.kind}", language)
+    assert run.recorder is not None
     focus = Focus(
         view="raft" if subject == QUORUM else "logs",
         partition=None if subject == QUORUM else subject,
         messages=None if subject == QUORUM else ("produce", "fetch", "consume", "control"),
-        at_us=finding.at_us,
-        nodes=(name_of(finding.node),) if finding.node else (),
-        caption=text,
     )
     content = {
         **run.recorder.trace(lambda name: translate(name, language)),
@@ -65,14 +63,18 @@ def viewer_data(run: ProjectRun, *, title: str, language: str) -> dict[str, Any]
         "title": title,
         "command": "",
         "summary": "",
-        "verdict": f"BROKEN: {verdict}",
-        "violations": [{"invariant": verdict, "statement": "", "text": text, "before": "", "after": ""}],
+        "verdict": "passed",
+        "violations": [],
         "figures": {},
         "rules": [],
-        "moment": {"at": finding.at_us, "from": max(0, finding.at_us - SHOWN_US), "to": finding.at_us + SHOWN_US},
-        "focus": focus.as_json(),
     }
-    return in_all_languages(content)
+    if finding is not None:
+        text, verdict = translate(finding.text, language), say(f"projects.verdict-{finding.kind}", language)
+        focus = attrs.evolve(focus, at_us=finding.at_us, nodes=(name_of(finding.node),) if finding.node else (), caption=text)
+        content["verdict"] = f"BROKEN: {verdict}"
+        content["violations"] = [{"invariant": verdict, "statement": "", "text": text, "before": "", "after": ""}]
+        content["moment"] = {"at": finding.at_us, "from": max(0, finding.at_us - SHOWN_US), "to": finding.at_us + SHOWN_US}
+    return in_all_languages({**content, "focus": focus.as_json()})
 
 
 def _text(line: Line, language: str) -> str:

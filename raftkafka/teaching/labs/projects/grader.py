@@ -8,6 +8,7 @@ Invariants
 from __future__ import annotations
 
 import random
+import re
 from collections.abc import Callable, Iterator, Sequence
 from fractions import Fraction
 
@@ -24,7 +25,16 @@ from raftkafka.teaching.labs.contracts import PROGRESS, SAFETY
 from raftkafka.teaching.labs.projects.explanation import explanation_lines, viewer_data
 from raftkafka.teaching.labs.projects.project import Case, Project
 from raftkafka.teaching.labs.projects.run import UNRELIABLE, ProjectRun
-from raftkafka.teaching.labs.report import Report, counts_row, paragraph, result_row
+from raftkafka.teaching.labs.report import (
+    PlayedRun,
+    Report,
+    closing_line,
+    counts_row,
+    failed_runs_rows,
+    paragraph,
+    result_row,
+    unknown_case_report,
+)
 from raftkafka.teaching.labs.solution import StudentCode
 
 CASES_SHARE = Fraction(3, 5)
@@ -40,16 +50,30 @@ SHRINK_EVENTS = 60_000
 class _Trial:
     """A run that can be repeated: a scripted case, or the profile and the plan of a random run."""
 
+    name: str
     stage: int
     seed: int
     case: Case | shrink.Case
 
 
 def check_project(
-    project: Project, source: str, *, language: str, seeds: int, stages: Sequence[int], file_name: str, on_progress: Callable[[str], None]
+    project: Project,
+    source: str,
+    *,
+    language: str,
+    seeds: int,
+    stages: Sequence[int],
+    file_name: str,
+    on_progress: Callable[[str], None],
+    case: str | None = None,
 ) -> Report:
-    """Returns the report for these stages, or for all if there are none. Raises `SolutionError` if the file is not valid Python."""
+    """Returns the report for these stages, or for all if there are none. Raises `SolutionError` if the file is not valid Python.
+
+    With `case`, it plays only the run of that name, whatever `stages` and `seeds` are.
+    """
     grading = _Grading(project, StudentCode(source, file_name), language)
+    if case is not None:
+        return grading.single_run_report(case)
     graded = stages or range(1, len(project.stages) + 1)
     rows: list[str] = []
     for number in graded:
@@ -69,6 +93,7 @@ class _Grading:
         self._code = code
         self._language = language
         self._failures: list[tuple[_Trial, ProjectRun]] = []
+        self._played: list[PlayedRun] = []
 
     def grade_stage(self, number: int, seeds: int) -> Iterator[str]:
         """Yields the rows of the score table for one stage."""
@@ -76,34 +101,39 @@ class _Grading:
         yield say("projects.stage", language, number=number, title=phrase(f"projects.{self._project.name}-stage-{number}"))
         passed_cases = 0
         for case in stage.cases:
-            has_passed = self._passes(_Trial(number, 1, case))
+            has_passed = self._passes(_Trial(case.name, number, 1, case))
             passed_cases += has_passed
             yield result_row(has_passed, case.name)
-        passed = failed = 0
-        while passed + failed < seeds and failed < MAX_FAILED_SEEDS:
-            has_passed = self._passes(self._random_trial(number, passed + failed + 1))
-            passed, failed = passed + has_passed, failed + (not has_passed)
+        passed = 0
+        failed: list[str] = []
+        while passed + len(failed) < seeds and len(failed) < MAX_FAILED_SEEDS:
+            trial = self._random_trial(number, passed + len(failed) + 1)
+            if self._passes(trial):
+                passed += 1
+            else:
+                failed.append(trial.name)
         share = Fraction(passed_cases, len(stage.cases))
         if seeds:
             share = share * CASES_SHARE + Fraction(passed, seeds) * (1 - CASES_SHARE)
-            yield counts_row("seeds", language, passed=passed, failed=failed, total=seeds)
+            yield counts_row("seeds", language, passed=passed, failed=len(failed), total=seeds)
+            yield from failed_runs_rows(failed, language)
         self.points += stage.points * share
         earned = f"{int(10 * stage.points * share) / 10:g}"
         yield f"        {say('projects.points', language, points=earned, total=stage.points)}"
 
     def report(self, rows: Sequence[str], score: int, *, only_stages: Sequence[int]) -> Report:
         language, title = self._language, self._project.title(self._language)
-        lines, summary, trace = [title, "", *rows], "", None
+        lines, summary, trace, explained_run = [title, "", *rows], "", None, None
         if self._failures:
             trial, failed = self._clearest_failure()
             trial = self._shrunk(trial, failed)
-            run = self._run(trial, records=True)
+            run, explained_run = self._run(trial, records=True), trial.name
             lines += ["", f"--- {say('projects.failure-heading', language, stage=trial.stage)} ---", paragraph(self._situation(trial)), ""]
             if run.finding is None:
                 summary = say("projects.not-repeatable", language)
                 lines.append(paragraph(summary))
             else:
-                summary, trace = translate(run.finding.text, language), viewer_data(run, title=title, language=language)
+                summary, trace = translate(run.finding.text, language), viewer_data(run, title=f"{title} ({trial.name})", language=language)
                 lines += explanation_lines(run, language)
         lines.append("")
         if only_stages:
@@ -119,10 +149,55 @@ class _Grading:
             summary=printable_lines(" ".join(summary.split())),
             text=printable_lines("\n".join([*lines, say("labs.score", language, score=score)])),
             trace=trace,
+            runs=self._played,
+            explained_run=explained_run,
         )
+
+    def single_run_report(self, name: str) -> Report:
+        """Plays one run, and returns a report with its trace and without a score. A failure is explained as in a full report."""
+        language, title = self._language, self._project.title(self._language)
+        trial = self._trial_named(name)
+        if trial is None:
+            return unknown_case_report(self._project.name, name, list(self._valid_names()), language)
+        run = self._run(trial, records=True)
+        if run.finding is not None and not isinstance(trial.case, Case):
+            small_trial = self._shrunk(trial, run)
+            small_run = self._run(small_trial, records=True)
+            if small_run.finding is not None:
+                trial, run = small_trial, small_run
+        finding = run.finding
+        lines = [title, "", result_row(finding is None, name), "", paragraph(self._situation(trial, is_shrunk=finding is not None)), ""]
+        if finding is not None:
+            lines += [*explanation_lines(run, language), ""]
+        return Report(
+            lab=self._project.name,
+            status="passed" if finding is None else "failed",
+            summary="" if finding is None else printable_lines(" ".join(translate(finding.text, language).split())),
+            text=printable_lines("\n".join([*lines, closing_line(language, score=0, case=name)])),
+            trace=viewer_data(run, title=f"{title} ({name})", language=language),
+            runs=[PlayedRun(name=name, stage=trial.stage, passed=finding is None)],
+            explained_run=None if finding is None else name,
+            case=name,
+        )
+
+    def _trial_named(self, name: str) -> _Trial | None:
+        """Returns the run that has this name in `Report.runs`, or None if the project has no such run."""
+        for number, stage in enumerate(self._project.stages, 1):
+            for case in stage.cases:
+                if case.name == name:
+                    return _Trial(name, number, 1, case)
+            if match := re.fullmatch(rf"random-{number}-([1-9][0-9]{{0,8}})", name):
+                return self._random_trial(number, int(match[1]))
+        return None
+
+    def _valid_names(self) -> Iterator[str]:
+        for number, stage in enumerate(self._project.stages, 1):
+            names = [*(case.name for case in stage.cases), f"random-{number}-1", f"random-{number}-2", "..."]
+            yield say("projects.stage", self._language, number=number, title=", ".join(names))
 
     def _passes(self, trial: _Trial) -> bool:
         run = self._run(trial)
+        self._played.append(PlayedRun(name=trial.name, stage=trial.stage, passed=run.finding is None))
         if run.finding is not None:
             self._failures.append((trial, run))
         return run.finding is None
@@ -145,7 +220,7 @@ class _Grading:
         if seed % 2:
             faults.append(Fault(at_ms=0, duration_ms=DURATION_MS, kind=UNRELIABLE, node=ALL, amount=20))
         profile = Profile(node_count=node_count, duration_ms=DURATION_MS, workload=WorkloadSettings(batches_per_second=REQUESTS_PER_SECOND))
-        return _Trial(stage, seed, shrink.Case(profile, FaultPlan.of(faults)))
+        return _Trial(f"random-{stage}-{seed}", stage, seed, shrink.Case(profile, FaultPlan.of(faults)))
 
     def _clearest_failure(self) -> tuple[_Trial, ProjectRun]:
         """A student works on the earliest stage. There, a mistake names its cause, and a run with damage also shows why it matters."""
@@ -166,10 +241,11 @@ class _Grading:
         small = shrink.shrink(trial.seed, trial.case.profile, trial.case.plan, evaluate=evaluate)
         return attrs.evolve(trial, case=shrink.Case(small.profile, small.plan))
 
-    def _situation(self, trial: _Trial) -> str:
+    def _situation(self, trial: _Trial, *, is_shrunk: bool = True) -> str:
         if isinstance(trial.case, Case):
             return f"{trial.case.name}: {say(f'projects.case-{trial.case.name}', self._language)}"
-        return say("projects.random-run", self._language, seed=trial.seed, count=len(trial.case.plan.faults))
+        key = "projects.random-run" if is_shrunk else "labs.random-run"
+        return f"{trial.name}: {say(key, self._language, seed=trial.seed, count=len(trial.case.plan.faults))}"
 
 
 @attrs.define

@@ -259,7 +259,7 @@ _TABLE = {
         ),
         "reassign": _on_partitions("move a partition off its leader, and later back", duration_s=(2, 6)),
         "unclean-election": _crash(
-            "let a follower miss the records of this long, crash the leader and elect that follower, which loses acknowledged records",
+            "stop a follower for this long, then crash the leader and elect that follower, so that acknowledged records are lost",
             "leader",
             (5, 8),
             only=_REAL,

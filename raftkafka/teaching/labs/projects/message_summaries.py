@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from raftkafka.teaching.labs.projects.interface import CLIENT, CONTROLLER, Message, fields_of, fields_text
+from raftkafka.teaching.labs.projects.interface import CLIENT, CONTROLLER, Message, fields_of
+from raftkafka.teaching.labs.projects.value_text import fields_text
 from raftkafka.trace import messages as trace
 from raftkafka.trace.messages import Kind
 from raftkafka.trace.replica_states import QUORUM

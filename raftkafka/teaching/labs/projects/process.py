@@ -101,8 +101,6 @@ class Process:
         if run.is_over or run.checker.is_outdated(node, message):
             return
         run.checker.received(node, message)
-        if run.recorder is not None:
-            run.recorder.received(node.id, message)
         node.handling = message
         if message.sender == CLIENT:
             self._call(lambda: self._solution.on_request(message))
@@ -158,13 +156,15 @@ class Process:
             return
         run.count_step(self._node.id)
         run.running = self._node.id
+        if run.recorder is not None:
+            action = run.recorder.stepping(self._node, action)
         try:
             run.code.guarded(action)
             run.code.guarded(self._show_disk)
         except SolutionError as error:
             run.fail(self._node.id, error)
         if run.recorder is not None:
-            run.recorder.stepped(self._node)
+            run.recorder.stepped(self._node, self._solution)
 
     def _show_disk(self) -> None:
         """Shows the checker how the student's code has changed the disk."""

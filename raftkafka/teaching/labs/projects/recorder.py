@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 from collections.abc import Callable, Hashable, Mapping
+from functools import partial
 from typing import Any
 
 import attrs
@@ -12,9 +13,11 @@ from raftkafka.base.texts import phrase
 from raftkafka.simulation.faults import Fault
 from raftkafka.simulation.world import World
 from raftkafka.teaching.labs.projects.checker import Checker, Finding, common_length
-from raftkafka.teaching.labs.projects.interface import CLIENT, Host, Message, name_of, short
+from raftkafka.teaching.labs.projects.interface import CLIENT, Host, Message, name_of
 from raftkafka.teaching.labs.projects.message_summaries import summary_of
 from raftkafka.teaching.labs.projects.node import Node
+from raftkafka.teaching.labs.projects.steps import Step, StepLog
+from raftkafka.teaching.labs.projects.value_text import value_text
 from raftkafka.trace.buffer import TraceBuffer
 from raftkafka.trace.event_log import TraceLine
 from raftkafka.trace.phrases import Category
@@ -55,14 +58,30 @@ class Line:
     text: str
     notable: bool = False
     mark: str = ""
+    step: Step | None = None
+    """The step during which the event happened."""
+    is_output: bool = False
+
+
+@attrs.frozen
+class Failure:
+    """A finding and its step. A finding between steps, such as a stall, has the last step of its node."""
+
+    finding: Finding
+    step: Step | None
+    is_in_step: bool
 
 
 class Recorder:
-    """The events of one run, and the stored and synced disks at the moment of its first finding."""
+    """The events, the steps and the failures of one run, and the stored and synced disks at the moment of its first finding."""
 
     def __init__(self, world: World, checker: Checker) -> None:
         self.lines: list[Line] = []
         self.disks: dict[int, tuple[Mapping[str, Any], Mapping[str, Any]]] = {}
+        self.step_log = StepLog(checker.nodes)
+        self.failures: list[Failure] = []
+        self._timer: str | None = None
+        """The timer that the next step handles."""
         self._world = world
         self._checker = checker
         self._buffer = TraceBuffer(list(world.machines))
@@ -74,24 +93,30 @@ class Recorder:
     def sent(self, target: Host, message: Message) -> Callable[[], None]:
         """Records a message, and returns the function to call when it arrives."""
         source = name_of(message.sender)
-        self._add(source, phrase("projects.sends", message=repr(message), host=name_of(target)))
+        transmission = self.step_log.sent(target, message, self._world.now_us)
+        self._add(source, phrase("projects.sends", message=transmission.text, host=transmission.receiver))
         row = self._buffer.message(self._world.now_us, source, name_of(target), summary_of(message, self._checker.SUBJECT))
         return lambda: self._buffer.arrived(row, self._world.now_us)
 
-    def received(self, node: int, message: Message) -> None:
-        self._add(name_of(node), phrase("projects.receives", message=repr(message), host=name_of(message.sender)))
-
     def responded(self, node: int, request: Message, fields: Mapping[str, Any]) -> None:
         response, now_us = Message(f"{request.type}Response", node, fields), self._world.now_us
-        self._add(name_of(node), phrase("projects.responds", request=repr(request), response=repr(response)), Category.LOG)
+        self._add(name_of(node), phrase("projects.responds", request=value_text(request), response=value_text(response)), Category.LOG)
+        self.step_log.sent(CLIENT, response, now_us)
         summary = summary_of(response, self._checker.SUBJECT, request)
         self._buffer.arrived(self._buffer.message(now_us, name_of(node), CLIENT, summary), now_us + 1)
 
     def timer_fired(self, node: int, name: Hashable) -> None:
-        self._add(name_of(node), phrase("projects.timer-fires", name=short(name)))
+        self._timer = value_text(name)
+
+    def stepping(self, node: Node, action: Callable[[], object]) -> Callable[[], object]:
+        """Begins a step, and returns the action to run in place of the student's. `stepped` must follow."""
+        timer = None if node.is_starting or node.handling is not None else self._timer
+        step = self.step_log.begin(node, self._world.now_us, timer=timer)
+        self._add(name_of(node.id), step.trigger_text)
+        return partial(self.step_log.traced, action)
 
     def applied(self, node: int, index: int, command: object) -> None:
-        self._add(name_of(node), phrase("projects.applies", index=index, command=short(command)), Category.HIGH_WATERMARK)
+        self._add(name_of(node), phrase("projects.applies", index=index, command=value_text(command)), Category.HIGH_WATERMARK)
 
     def synced(self, node: int) -> None:
         self._add(name_of(node), phrase("projects.syncs"))
@@ -99,7 +124,7 @@ class Recorder:
     def printed(self, node: int, line: str) -> None:
         self._printed_lines += 1
         if self._printed_lines <= MAX_PRINTED_LINES:
-            self._add(name_of(node), phrase("projects.prints", line=line), Category.NODE)
+            self._add(name_of(node), phrase("projects.prints", line=line), Category.NODE, is_output=True)
 
     def milestone(self, host: Host, text: str) -> None:
         self._add(name_of(host), text, Category.LEADER, notable=True)
@@ -111,13 +136,14 @@ class Recorder:
         if kept < len(before["log"]):
             changes.append(f"del log[{kept}:]")
         if kept < len(node.log):
-            changes.append(f"log += {short(node.log[kept:])}")
+            changes.append(f"log += {value_text(node.log[kept:])}")
         if changes:
             self._add(name_of(node.id), phrase("projects.writes", changes="; ".join(changes)), Category.LOG)
 
-    def stepped(self, node: Node) -> None:
+    def stepped(self, node: Node, solution: object) -> None:
         self._machine(name_of(node.id), "up")
         state = self._checker.state_of(node)
+        self.step_log.end(node, solution, epoch=state.leader_epoch)
         if state != self._states.get(node.id):
             self._buffer.replica(self._world.now_us, ReplicaChange(name_of(node.id), self._checker.SUBJECT, None, state))
             self._states[node.id] = state
@@ -135,6 +161,8 @@ class Recorder:
 
     def found(self, finding: Finding) -> None:
         is_first = not self.disks
+        step = next((step for step in reversed(self.step_log.steps) if finding.node in (None, step.node)), None)
+        self.failures.append(Failure(finding, step, is_in_step=step is not None and step is self.step_log.running))
         self.disks = self.disks or {number: (node.stored, node.synced) for number, node in self._checker.nodes.items()}
         host = name_of(finding.node or "") if is_first else ""
         self._add(host, finding.text, Category.VIOLATION, notable=True, mark=">" if is_first else "!")
@@ -154,9 +182,11 @@ class Recorder:
             self._machine_states[name] = state
             self._buffer.machine(self._world.now_us, name, state)
 
-    def _add(self, host: str, text: str, category: Category | None = None, *, notable: bool = False, mark: str = "") -> None:
+    def _add(
+        self, host: str, text: str, category: Category | None = None, *, notable: bool = False, mark: str = "", is_output: bool = False
+    ) -> None:
         """Only a line with a category is an event in the viewer, which draws the messages."""
-        self.lines.append(Line(self._world.now_us, host, text, notable, mark))
+        self.lines.append(Line(self._world.now_us, host, text, notable, mark, self.step_log.running, is_output))
         if category is not None:
             where = "" if category in (Category.FAULT, Category.VIOLATION) else self._checker.SUBJECT
             self._buffer.event(TraceLine(at_us=self._world.now_us, who=host or "world", what=category, where=where, text=text))

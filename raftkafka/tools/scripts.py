@@ -22,7 +22,8 @@ _MARK = "# Written by raftkafka's set-up."
 def write_scripts(directory: Path, program: Path) -> None:
     """Writes the scripts. `program` is the path of the `raftkafka` executable."""
     directory.mkdir(parents=True, exist_ok=True)
-    relative = os.path.relpath(program.absolute(), directory.absolute())
+    # A script follows the path from the directory in which it really is, so symbolic links to that directory must be resolved.
+    relative = os.path.relpath(program.absolute(), directory.resolve())
     wanted = {f"{script}{ending}" for script in SCRIPTS for ending in ("", ".sh")}
     for path in directory.iterdir():
         if path.name not in wanted and path.is_file() and _MARK in path.read_text(errors="replace"):

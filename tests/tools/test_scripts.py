@@ -157,3 +157,15 @@ def test_only_processes_that_run_a_node_are_stopped() -> None:
     finally:
         bystander.kill()
         bystander.wait()
+
+
+def test_scripts_work_in_a_directory_that_is_named_through_a_symlink(tmp_path: Path) -> None:
+    """On macOS, /tmp is such a symlink."""
+    program = tmp_path / "raftkafka"
+    program.write_text('#!/bin/sh\necho "$@"\n')
+    program.chmod(0o755)
+    (tmp_path / "private" / "tmp").mkdir(parents=True)
+    (tmp_path / "tmp").symlink_to(tmp_path / "private" / "tmp")
+    write_scripts(tmp_path / "tmp" / "bin", program)
+    done = run(tmp_path / "tmp" / "bin" / "kafka-topics.sh", "--list")
+    assert done.stdout == "kafka-topics --list\n", done.stderr

@@ -1,3 +1,6 @@
-"""A Kafka-compatible broker cluster with an embedded Raft quorum. Start with ARCHITECTURE.md for a map of the packages."""
+"""A Kafka-compatible broker cluster with an embedded Raft quorum. ARCHITECTURE.md is the map of the packages.
+
+Start with `decisions`, which has the central rules of replication. Then read `replication`, `raft`, `controller` and `broker`.
+"""
 
 __version__ = "0.5.0.dev0"

@@ -1,4 +1,4 @@
-"""The checks, which are pure functions of the observations.
+"""The checks, which are pure functions of the observations. Read in this order:
 
 - `effects`: which clients a fault has hit. `evidence`: whether the run has tested anything.
 - `progress`: whether every client works again after the faults.

@@ -1,4 +1,4 @@
-"""Explains a verdict. These modules may guess, and nothing in them changes whether a run passes.
+"""Explains a verdict. These modules may guess, and nothing in them changes whether a run passes. Read in this order:
 
 - `causes`: why an input is missing, repeated or out of order. `timelines` tells what happened to one input.
 - `setup_advice`: which option is likely to solve a problem that appeared before any fault.

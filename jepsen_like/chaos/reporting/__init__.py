@@ -1,1 +1,4 @@
-"""The results of a chaos run. `verdicts` decides about safety and availability, and `report` writes the HTML and text reports."""
+"""The results of a chaos run.
+
+Read `verdicts`, which decides about safety and availability, and then `report`, which writes the HTML and text reports.
+"""

@@ -1,1 +1,1 @@
-"""The console's HTTP routes, with one module for each feature. `brokers` is a short example."""
+"""The console's HTTP routes, with one module for each feature. Start with `brokers`, which is a short example."""

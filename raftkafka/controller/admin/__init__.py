@@ -1,1 +1,4 @@
-"""The admin APIs for configs, ACLs, quotas, SCRAM credentials and feature levels. Each module can be read alone."""
+"""The admin APIs for configs, ACLs, quotas, SCRAM credentials and feature levels. The modules are independent of each other.
+
+Start with `quota_control`, which shows the form that they share.
+"""

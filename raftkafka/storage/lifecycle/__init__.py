@@ -1,1 +1,4 @@
-"""The log manager's work from startup to shutdown: `loading`, `flushes`, `checkpointing`, `retention`, `removal`, `closing`."""
+"""The log manager's work from startup to shutdown.
+
+Read in this order: `loading`, `verification`, `flushes`, `checkpointing`, `retention`, `removal` and `closing`.
+"""

@@ -1,7 +1,7 @@
 """`kafka-console-consumer`: consumes topics and prints their records to standard output.
 
 Like Apache Kafka's tool, it runs until it is interrupted unless --max-messages or --timeout-ms is given, and it always prints the number of
-processed records at the end. `command_line.py` parses the options, and `formatters.py` formats the records.
+processed records at the end. Read `command_line.py`, which parses the options, and then `formatters.py`, which formats the records.
 
 Invariants
 - The tool commits only records that it printed or deliberately skipped.

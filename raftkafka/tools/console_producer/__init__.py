@@ -1,8 +1,8 @@
 """`kafka-console-producer`: produces one record for each line of standard input.
 
 Like Apache Kafka's tool, it prompts with `>` on a terminal. It logs a failed delivery and continues, except with --sync, where it exits
-with code 1. If it cannot parse a line, it sends the earlier lines and exits with code 1. `command_line.py` parses the options, and
-`line_reader.py` parses the input.
+with code 1. If it cannot parse a line, it sends the earlier lines and exits with code 1. Read `command_line.py`, which parses the options,
+and then `line_reader.py`, which parses the input.
 
 Not implemented: custom readers (--line-reader).
 """

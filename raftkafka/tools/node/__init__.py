@@ -1,1 +1,4 @@
-"""The tools that act on a node of this machine: `storage` formats it, `server_start` runs it, and `server_stop` stops it."""
+"""The tools that act on a node of this machine.
+
+Read in this order: `storage` formats a node, `server_start` runs it, and `server_stop` stops it.
+"""

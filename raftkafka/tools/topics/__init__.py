@@ -1,1 +1,1 @@
-"""kafka-topics. `command` parses the options, and calls an action in `changes` or `descriptions`."""
+"""kafka-topics. Start with `command`, which parses the options and calls an action in `changes` or `descriptions`."""

@@ -1,6 +1,7 @@
 """kafka-transactions: lists and describes transactions and active producers, and finds and aborts hanging transactions.
 
-`queries.py` sends the requests that the commands share. `describing.py`, `hanging.py` and `aborting.py` implement the commands.
+Start with `queries.py`, which sends the requests that the commands share.
+`describing.py`, `hanging.py` and `aborting.py` implement the commands.
 
 Differences from Apache Kafka's tool: `force-terminate --transactional-id` is an alias of `forceTerminateTransaction --transactionalId`. An
 unknown broker or partition, or an empty id, fails immediately instead of after a minute.

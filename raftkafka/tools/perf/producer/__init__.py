@@ -1,8 +1,9 @@
 """`kafka-producer-perf-test`: produces records at a given rate or as fast as possible, and reports throughput and latency.
 
 The tool passes records to librdkafka in batches. librdkafka measures each latency from that call to the acknowledgement. With --record-size
-the tool cycles through a pool of random payloads, whereas Apache Kafka's tool generates each payload. `command_line.py` parses the options,
-and `stats.py` prints the results.
+the tool cycles through a pool of random payloads, whereas Apache Kafka's tool generates each payload.
+
+Read `command_line.py`, which parses the options, and then `stats.py`, which prints the results.
 
 Not implemented: the metrics of a Java client (--print-metrics prints librdkafka's counters).
 """

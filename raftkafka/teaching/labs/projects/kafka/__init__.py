@@ -1,1 +1,4 @@
-"""The Kafka replication project. `controller` is given to the student. The other modules are as in the Raft project."""
+"""The Kafka replication project.
+
+Start with `controller`, which is given to the student. The other modules are as in the Raft project.
+"""

@@ -90,9 +90,11 @@ LIMITS: Mapping[str, str] = {
     ),
     "An outage outlasts delete.retention.ms": "A replica that misses a tombstone or a marker diverges, in Apache Kafka too.",
     "Damage to two replicas at once, or damage that no checksum reveals": (
-        "Two replicas guarantee a record only against one loss. The simulator's page has the exact list, under Damaged replicas."
+        "A record that is on two replicas survives the loss of only one. The simulator's page has the exact list, under Damaged replicas."
     ),
-    "A run with scaling heals only a majority of the nodes first": "A scaling step needs its own node, which may not be in that majority.",
+    "A run that adds or removes nodes ends its faults for only a majority of the nodes at first": (
+        "Adding or removing a node needs that node, which may not be in this majority."
+    ),
     "A reassignment leaves fewer replicas than min.insync.replicas": "One fault would then lose acknowledged records by design.",
     "A reassignment gives a replica to a broker that is being decommissioned": "It would never finish, in Apache Kafka either.",
 }

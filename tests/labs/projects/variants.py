@@ -1,0 +1,47 @@
+"""Lists the solutions on which the grader is tested: each design, each design with each bug, and each mutant of each design."""
+
+from __future__ import annotations
+
+import tomllib
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Literal, NamedTuple
+
+from tests.labs.projects.bugs import BUG_KINDS
+from tests.labs.projects.designs import SOLUTIONS, project_name_of
+from tests.labs.projects.mutants import mutants
+
+SURVIVORS = Path(__file__).with_name("survivors.toml")
+
+
+class Variant(NamedTuple):
+    """`project` is a key of `PROJECTS`. The unchanged design has the name and the kind "correct"."""
+
+    project: str
+    design: str
+    name: str
+    source: str
+    kind: Literal["correct", "bug", "mutant"]
+
+
+def variants() -> Iterator[Variant]:
+    """Yields the designs first, then the bugs, and then the mutants."""
+    projects = {design: project_name_of(design) for design in SOLUTIONS}
+    for design, project in projects.items():
+        yield Variant(project, design, "correct", SOLUTIONS[design], "correct")
+    for design, project in projects.items():
+        for bug in BUG_KINDS[project]:
+            if bug.applies_to(design):
+                yield Variant(project, design, bug.name, bug.source_for(design), "bug")
+    for design, project in projects.items():
+        for name, source in mutants(SOLUTIONS[design]).items():
+            yield Variant(project, design, name, source, "mutant")
+
+
+def harmless_reasons() -> dict[tuple[str, str], str]:
+    """Returns why a bug or a mutant is still a correct solution, by its design and its name."""
+    reasons = {(design, bug.name): reason for bugs in BUG_KINDS.values() for bug in bugs for design, reason in bug.harmless.items()}
+    for table in tomllib.loads(SURVIVORS.read_text(encoding="utf-8"))["harmless"]:
+        for name, designs in table["mutants"].items():
+            reasons |= {(design, name): table["reason"] for design in designs}
+    return reasons

@@ -264,6 +264,13 @@ def test_repeated_stage_option_grades_all_the_stages() -> None:
     assert (done.exit_code, "Only stages 1, 3 were graded" in done.output) == (1, True), done.output
 
 
+def test_repeated_stage_option_grades_all_the_stages_for_a_class() -> None:
+    write("class/kim/raft.py", BUGS["raft: never syncs"].source)
+    assert lab("grade", "class", "--stage", "3", "--stage", "1", "--seeds", "0").exit_code == 0
+    (row,) = json.loads(Path("grades.json").read_text(encoding="utf-8"))
+    assert (row["status"], "Only stages 1, 3 were graded" in row["report"]) == ("failed", True)
+
+
 def test_parts_of_a_lab_without_an_effect_get_notices() -> None:
     write("labs/mine/task.en.txt", "The task.")
     write(

@@ -74,10 +74,29 @@ def test_wrong_solution_fails_with_a_trace_and_an_explanation(lab: str, name: st
         assert (report.is_safe, report.makes_progress) == (True, False)
 
 
-def test_report_counts_skipped_runs_apart_from_failed_ones(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_every_random_run_is_played_however_many_fail(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(cluster_runs, "SHRINK_EVENTS", 0)
     report = check(attrs.evolve(LABS["deduplicate"], scenarios=()), source("deduplicate", "return 'reject'"), seeds=5)
-    assert "runs with random faults: 0 passed, 3 failed, 2 skipped" in report.text
+    assert "runs with random faults: 0 passed, 5 failed\n" in report.text
+
+
+def test_score_does_not_depend_on_the_order_of_the_examples() -> None:
+    lab = LABS["vote"]
+    first, second = lab.examples[:2]
+    text = f"""{CORRECT["vote"]}
+correct = grant_vote
+def grant_vote(**arguments):
+    assert arguments == {dict(second.call.arguments)}
+    return correct(**arguments)
+"""
+    orders = ([first] * 5 + [second] * 5, [second] * 5 + [first] * 5)
+    assert [check(attrs.evolve(lab, examples=examples, scenarios=()), text, seeds=0).score for examples in orders] == [25, 25]
+
+
+def test_report_counts_skipped_inputs_apart_from_failed_ones() -> None:
+    text = source("elect-leader", "return [each for each in live_replicas if each in (isr or elr)][0]")
+    report = check(attrs.evolve(LABS["elect-leader"], scenarios=()), text, seeds=0)
+    assert re.search(r"small inputs: \d+ passed, 5 failed, \d+ skipped", report.text), report.text
 
 
 @pytest.mark.parametrize("lab", LABS)

@@ -2,6 +2,7 @@
 
 Invariants
 - The score is 100 only if every check passes.
+- Every check that can earn points is made, whatever has failed before it.
 - The same file always gets the same report, unless the student's own code is random.
 """
 
@@ -39,10 +40,11 @@ from raftkafka.teaching.labs.small_inputs import small_calls
 from raftkafka.teaching.labs.solution import Solution, SolutionError
 
 DEFAULT_SEEDS = 20
-MAX_FAILED_SEEDS = 3
-"""After this many random runs have failed, the remaining ones are skipped and earn no points."""
+MAX_STUDIED_SEEDS = 3
+"""The report explains one of the first random runs that fail. Later ones only need a verdict, so they end soon after a wrong answer."""
 MAX_ERRORS = 5
-"""After this many errors the remaining calls are skipped, because stopping an endless loop takes time."""
+"""After this many errors the remaining small inputs are skipped, because stopping an endless loop takes time. Their points are already
+lost, so this never changes the score."""
 MAX_EXPLAINED = 3
 WEIGHTS = {"examples": 30, "small-inputs": 30, "scenarios": 20, "seeds": 20}
 
@@ -107,6 +109,8 @@ class _Grading:
         self._wrong_calls: list[tuple[WrongAnswer | SolutionError, str]] = []
         """Each failed call, with the situation that it stands for."""
         self._failed_runs: dict[str, ClusterRun] = {}
+        """The failed runs that the report may explain."""
+        self._violated_in_runs: set[str] = set()
         self._played: list[PlayedRun] = []
 
     def run(self, seeds: int) -> Report:
@@ -117,9 +121,9 @@ class _Grading:
         errors = [problem for problem, _ in self._wrong_calls if isinstance(problem, SolutionError)]
         if errors and not any(part.passed for part in self._parts):
             raise errors[0]
-        self._check_runs("scenarios", self._fixed_scenarios(), max_failures=len(lab.scenarios))
+        self._check_runs("scenarios", self._fixed_scenarios(), max_studied=len(lab.scenarios))
         random_runs = {f"random-{seed}": self._random_scenario(seed) for seed in range(1, seeds + 1)}
-        self._check_runs("seeds", random_runs, max_failures=MAX_FAILED_SEEDS)
+        self._check_runs("seeds", random_runs, max_studied=MAX_STUDIED_SEEDS)
         return self._report()
 
     def run_single(self, name: str) -> Report:
@@ -162,7 +166,7 @@ class _Grading:
             except SolutionError as error:
                 self._wrong_calls.append((error, situation))
                 errors += 1
-                if errors >= MAX_ERRORS:
+                if name == "small-inputs" and errors >= MAX_ERRORS:
                     break
                 continue
             mistake = mistake_in(call, answer)
@@ -172,19 +176,20 @@ class _Grading:
                 self._wrong_calls.append((WrongAnswer(call, answer, mistake, solution.printed), situation))
         self._add(_Part(name, passed, len(self._wrong_calls) - failed_before, len(calls)))
 
-    def _check_runs(self, name: str, scenarios: Mapping[str, Scenario], *, max_failures: int) -> None:
+    def _check_runs(self, name: str, scenarios: Mapping[str, Scenario], *, max_studied: int) -> None:
         passed = 0
         failed: list[str] = []
         for run_name, scenario in scenarios.items():
-            run = ClusterRun(self._load, scenario)
+            is_studied = len(failed) < max_studied
+            run = ClusterRun(self._load, scenario, stops_early=not is_studied)
             self._played.append(PlayedRun(name=run_name, stage=None, passed=run.passed))
             if run.passed:
                 passed += 1
                 continue
-            self._failed_runs[run_name] = run
             failed.append(run_name)
-            if len(failed) >= max_failures:
-                break
+            self._violated_in_runs |= run.violated
+            if is_studied:
+                self._failed_runs[run_name] = run
         self._add(_Part(name, passed, len(failed), len(scenarios), failed))
 
     def _add(self, part: _Part) -> None:
@@ -200,7 +205,7 @@ class _Grading:
         language = self._language
         score = int(100 * sum(WEIGHTS[part.name] * part.share for part in self._parts) / sum(WEIGHTS[part.name] for part in self._parts))
         violated = {problem.mistake.kind if isinstance(problem, WrongAnswer) else PROGRESS for problem, _ in self._wrong_calls}
-        violated.update(*(run.violated for run in self._failed_runs.values()))
+        violated |= self._violated_in_runs
         explained_run = min(self._failed_runs, key=lambda name: _teaching_rank(self._failed_runs[name]), default=None)
         run = None if explained_run is None else shrunken(self._load, self._failed_runs[explained_run])
         lines = [

@@ -22,6 +22,7 @@ from raftkafka.teaching.labs.catalog import Exercise, Lab, LabError, has_lab_lin
 from raftkafka.teaching.labs.grade_files import GradeFiles, gradescope_student, write_grades
 from raftkafka.teaching.labs.gradebook import Gradebook
 from raftkafka.teaching.labs.isolation import Job, grade_in_processes
+from raftkafka.teaching.labs.namesakes import Namesakes
 from raftkafka.teaching.labs.plan_authors import PlanAuthors
 from raftkafka.teaching.labs.product_use import with_product_use_flagged
 from raftkafka.teaching.labs.projects.project import Project
@@ -135,7 +136,8 @@ class LabActions:
         paths = [path.resolve() for path in (folder, roster_path, *outputs.paths) if path is not None]
         if twice := [path for path in paths if paths.count(path) > 1 and not path.is_char_device()]:
             raise LabError(self._say("same-file", file=twice[0]))
-        roster = () if roster_path is None else read_roster(roster_path, self._language)
+        notices: list[str] = []
+        roster = () if roster_path is None else read_roster(roster_path, self._language, on_left_out=notices.append)
         only_student = None if outputs.gradescope is None else gradescope_student(folder)
         handed_in = find_submissions(folder, self._labs, self._language, roster=roster, only_student=only_student)
         for _, file in handed_in.ignored:
@@ -144,10 +146,12 @@ class LabActions:
             raise LabError(self._say("no-submissions", folder=folder))
         click.echo(self._say("not-a-sandbox"), err=True)
         authors = PlanAuthors(handed_in.submissions)
+        namesakes = Namesakes(handed_in, self._language)
         reports: dict[Submission, Report] = {}
         queued: dict[Submission, Job] = {}
 
         def record(submission: Submission, report: Report) -> None:
+            report = namesakes.reviewed(submission, report)
             reports[submission] = attrs.evolve(report, trace=None)
             click.echo(
                 printable_lines(f"{report.score:>3}  {report.status:<12}  {report.lab:<14}  {submission.file or submission.student.name}")
@@ -165,8 +169,10 @@ class LabActions:
             for index, report in finished:
                 each = owners[index]
                 record(each, authors.reviewed(each, self._reviewed(queued[each], report), self._language))
-        for student in handed_in.unlisted:
-            click.echo(printable_lines(self._say("unlisted", student=student.name)))
+        notices += [self._say("unlisted", student=student.name) for student in handed_in.unlisted]
+        notices += [doubt for author in handed_in.ambiguous for doubt in namesakes.doubts_about(author)]
+        for notice in notices:
+            click.echo(printable_lines(notice))
         write_grades(Gradebook(handed_in, reports, assigned, self._language), outputs)
         click.echo(self._say("graded", count=len(reports), files=", ".join(map(str, outputs.paths))))
 

@@ -62,7 +62,7 @@ def _file_row(book: Gradebook, submission: Submission) -> dict[str, Any]:
     """The JSON file also has the whole report that the student would see."""
     report = book.reports[submission]
     return {
-        "student": book.name_of(submission.student),
+        "student": book.namesakes.name_of(submission.student),
         "lab": report.lab,
         "score": report.score,
         "status": report.status,
@@ -78,7 +78,8 @@ def _file_row(book: Gradebook, submission: Submission) -> dict[str, Any]:
 
 
 def _student_row(book: Gradebook, student: Student) -> list[object]:
-    return [book.name_of(student), student.id, *book.scores(student).values(), book.total(student), "; ".join(book.notes(student))]
+    name = book.namesakes.name_of(student)
+    return [name, student.id, *book.scores(student).values(), book.total(student), "; ".join(book.notes(student))]
 
 
 def _gradescope_results(book: Gradebook) -> dict[str, Any]:

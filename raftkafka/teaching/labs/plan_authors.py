@@ -36,7 +36,7 @@ class PlanAuthors:
         It is a copy if it names another person. Without an account, the lecturer has named the file, and the plan must have that name.
         """
         name, student = self._other_names.get(submission), submission.student
-        if name is None:
+        if name is None or any(candidate.is_called(name) for candidate in submission.candidates):
             return None
         is_copy = not student.id or is_clearly_other_name(name, student.name) or any(each.is_called(name) for each in self._students)
         return student.name if is_copy else None

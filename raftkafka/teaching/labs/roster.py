@@ -1,15 +1,16 @@
 """Reads a lecturer's list of students, and finds the authors of submissions in it.
 
-A roster is a CSV file as Moodle, Canvas, Gradescope or a spreadsheet saves it, or a plain list with one student on each line.
+Invariants
+- Each row below or above the headings becomes a student, or is reported.
+- An author is never assigned to one of several namesakes by a guess.
 """
 
 from __future__ import annotations
 
 import csv
-import io
 import re
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 
 import attrs
@@ -18,87 +19,95 @@ from raftkafka.base.text_files import UnreadableText, without_bom
 from raftkafka.base.texts import say
 from raftkafka.teaching.labs.catalog import LabError
 from raftkafka.teaching.labs.exports import decode_name
-from raftkafka.teaching.labs.students import Student
+from raftkafka.teaching.labs.roster_rows import student_rows
+from raftkafka.teaching.labs.roster_table import Row, parse_rows
+from raftkafka.teaching.labs.students import Student, is_same_name, student_numbers
 
-_FULL_NAMES = ("fullname", "studentname", "name", "성명", "학생명", "student", "학생")
-_NAME_PARTS = ("firstname", "givenname", "lastname", "surname", "familyname", "성", "이름")
-_IDS: tuple[str, ...] = ("studentid", "studentnumber", "학번", "sid", "idnumber", "sisuserid", "id", "userid", "identifier")
-_IDS += ("sisloginid", "username", "login", "아이디", "email", "emailaddress", "이메일", "이메일주소")
-"""Column headings, without case and punctuation. The first of the `_IDS` that a student has is shown in the grades."""
-_NOT_STUDENTS = ("Points Possible",)
-"""Canvas puts this row below the headings."""
+_MARKED_NAMESAKE = re.compile(r"([가-힣]+) ?\(?[A-Za-z1-9]\)?")
+"""Korean rosters tell namesakes apart as 김민수A and 김민수B. Their accounts lack the letter."""
 
 
-def read_roster(path: Path, language: str) -> list[Student]:
-    """Returns the students in the order of the file. Raises `LabError` or `OSError`."""
+def read_roster(path: Path, language: str, *, on_left_out: Callable[[str], None] = lambda notice: None) -> list[Student]:
+    """Returns the students in the order of the file, and reports each other row to `on_left_out`. Raises `LabError` or `OSError`."""
     try:
         text = decode_name(without_bom(path.read_bytes()))
-        rows = _rows(text) if text is not None and "\0" not in text else []
+        rows = parse_rows(text) if text is not None and "\0" not in text else []
     except (UnreadableText, csv.Error):
         rows = []
-    start = next((index for index, row in enumerate(rows) if _has_headings(row)), None)
-    if start is None:
-        students = [_from_cells(row) for row in rows]
-    else:
-        headings = list(map(_heading, rows[start]))
-        students = [_from_columns(dict(zip(headings, row, strict=False))) for row in rows[start + 1 :]]
-    students = [each for each in dict.fromkeys(students) if each.name and each.name not in _NOT_STUDENTS]
-    if not students:
+    kept = student_rows(rows)
+    if not kept:
         raise LabError(say("labs.bad-roster", language, file=path))
-    counts = Counter(name for each in students for name in each.other_names)
-    return [_without(each, {name for name in each.other_names if counts[name] > 1}) for each in students]
+    for row in rows:
+        if row not in kept:
+            on_left_out(say("labs.not-a-student", language, line=row.line, file=path, cells=", ".join(filter(None, row.cells))[:100]))
+    # A student who is in two sections has two rows. Without an id, two rows with the same name are two students.
+    distinct: dict[object, Student] = {}
+    for student in map(_student, kept):
+        distinct.setdefault((student.name, student.id) if student.id else student, student)
+    counts = Counter(name for student in distinct.values() for name in student.other_names)
+    shared = {name for name, count in counts.items() if count > 1}
+    return [_without(student, shared) for student in distinct.values()]
 
 
 def match_roster(authors: Collection[Student], roster: Sequence[Student]) -> dict[Student, Student]:
-    """Returns the student in the roster for each author who is exactly one of them. It never guesses between namesakes."""
-    by_name = {author: [each for each in roster if each.is_called(author.name)] for author in authors}
+    """Returns the student in the roster for each author who is certainly that student."""
+    return assign_authors(authors, roster).certain
+
+
+@attrs.frozen(kw_only=True)
+class Assignment:
+    """The students in the roster for the authors of files. An author who is in neither mapping is not in the roster."""
+
+    certain: dict[Student, Student]
+    ambiguous: dict[Student, tuple[Student, ...]]
+    """The students whom an author may be. It is only one if two accounts have that student's name, or if the numbers differ."""
+
+
+def assign_authors(authors: Collection[Student], roster: Sequence[Student]) -> Assignment:
+    """Looks for each author in the roster."""
+    by_name = {author: _called(author.name, roster) for author in authors}
     # An account's number can equal another student's number by chance, so it does not count against a name.
-    unnamed = [each for each in roster if not any(each in found for found in by_name.values())]
-    matches = {}
-    for author, found in by_name.items():
-        candidates = [each for each in found or unnamed if each.is_called(author.id)] or found
-        if len(candidates) == 1:
-            matches[author] = candidates[0]
-    accounts = Counter(student for author, student in matches.items() if author.id)
-    return {author: each for author, each in matches.items() if accounts[each] < 2 or each.is_called(author.id)}
+    named = {student for students in by_name.values() for student in students}
+    unnamed = [student for student in roster if student not in named]
+    candidates = {}
+    for author, students in by_name.items():
+        candidates[author] = tuple([student for student in students or unnamed if student.is_called(author.id)] or students)
+    accounts = Counter(students[0] for author, students in candidates.items() if author.id and len(students) == 1)
+    assignment = Assignment(certain={}, ambiguous={})
+    for author, students in candidates.items():
+        if len(students) == 1 and _is_certain(author, students[0], accounts=accounts[students[0]]):
+            assignment.certain[author] = students[0]
+        elif students:
+            assignment.ambiguous[author] = students
+    return assignment
 
 
-def _rows(text: str) -> list[list[str]]:
-    delimiter = max(",;\t", key=lambda each: sum(each in line for line in text.splitlines()) + (each != ",") / 2)
-    rows = csv.reader(io.StringIO(text, newline=None), delimiter=delimiter, skipinitialspace=True)
-    return [[" ".join(cell.split()) for cell in row] for row in rows]
+def _called(name: str, roster: Sequence[Student]) -> list[Student]:
+    """Returns the students whom a name may mean. An id in it, as in `Kim Minsu (20231234)`, selects one of several namesakes."""
+    with_id = [student for student in roster if student.is_called_with_id(name)]
+    return with_id or [student for student in roster if student.is_called(name) or _is_marked_namesake(student, name)]
 
 
-def _heading(cell: str) -> str:
-    return re.sub(r"[\W_]", "", cell.casefold())
+def _is_marked_namesake(student: Student, name: str) -> bool:
+    marked = _MARKED_NAMESAKE.fullmatch(student.name)
+    return marked is not None and is_same_name(marked[1], name)
 
 
-def _has_headings(row: Sequence[str]) -> bool:
-    """A row with an id is a student's, even in a row such as `Student,Test,17`."""
-    return any(_heading(cell) in (*_FULL_NAMES, *_NAME_PARTS, *_IDS) for cell in row) and not any(cell.isdigit() for cell in row[:3])
+def _is_certain(author: Student, student: Student, *, accounts: int) -> bool:
+    """Checks the only student who fits an author. `accounts` is the number of accounts that fit only this student."""
+    if student.is_called(author.id) or student.is_called_with_id(author.name):
+        return True
+    numbers = student_numbers(author.name)
+    has_other_number = any(len(number) == len(student.id) and not student.is_called(number) for number in numbers)
+    return accounts < 2 and not has_other_number
 
 
-def _from_columns(cells: dict[str, str]) -> Student:
-    names = [cells[each] for each in _FULL_NAMES if cells.get(each)]
-    names += filter(None, [" ".join(cells[each] for each in _NAME_PARTS if cells.get(each))])
-    # Moodle's grading worksheet has "Participant 1001" for the number in the names of its folders.
-    ids = [cells[each].split()[-1] if each == "identifier" else cells[each] for each in _IDS if cells.get(each)]
-    return _student(names, ids)
-
-
-def _from_cells(row: Sequence[str]) -> Student:
-    ids = [cell for cell in row if re.search(r"[\d@]", cell)]
-    words = [cell for cell in row if cell and cell not in ids]
-    # Two cells are the parts of one name, or a name and something else, such as a section.
-    return _student([" ".join(words), words[0]] if words else [], ids)
-
-
-def _student(names: Sequence[str], ids: Sequence[str]) -> Student:
-    first, *others = dict.fromkeys([*names, *ids, *(each.partition("@")[0] for each in ids)] or [""])
-    return Student(name=first, id=ids[0] if ids else "", other_names=tuple(others))
+def _student(row: Row) -> Student:
+    first, *others = dict.fromkeys([*row.names, *row.ids, *(value.partition("@")[0] for value in row.ids)])
+    return Student(name=first, id=row.ids[0] if row.ids else "", other_names=tuple(others), roster_line=row.line)
 
 
 def _without(student: Student, shared: Collection[str]) -> Student:
-    """Removes the values that several students have, because they identify no student."""
-    others = tuple(each for each in student.other_names if each not in shared)
+    """Removes the ids that several students have, because they identify no student. A shared name still marks namesakes."""
+    others = tuple(name for name in student.other_names if name not in shared or not re.search(r"[\d@]", name))
     return attrs.evolve(student, id="" if student.id in shared else student.id, other_names=others)

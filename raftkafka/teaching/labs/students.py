@@ -20,9 +20,20 @@ class Student:
     name: str
     id: str = ""
     other_names: tuple[str, ...] = ()
+    roster_line: int | None = None
+    """It tells namesakes apart who have no id."""
 
     def is_called(self, name: str) -> bool:
         return any(is_same_name(name, each) for each in (self.name, self.id, *self.other_names))
+
+    def is_called_with_id(self, text: str) -> bool:
+        """Returns whether a text has both a name of the student and an id, as in `20231234_Kim Minsu`."""
+        words = _words(text)
+        for word in words:
+            rest = " ".join(other for other in words if other != word)
+            if any(map(str.isdigit, word)) and self.is_called(word) and self.is_called(rest):
+                return True
+        return False
 
 
 @attrs.frozen(kw_only=True)
@@ -61,6 +72,12 @@ def is_clearly_other_name(typed: str, known: str) -> bool:
     return is_full_name and known_letters.isalpha() and letters.isascii() == known_letters.isascii() and not overlaps
 
 
+def student_numbers(name: str) -> list[str]:
+    """Returns the words of a name that look like a student number."""
+    return [word for word in _words(name) if _STUDENT_NUMBER.fullmatch(word)]
+
+
+@functools.cache
 def _words(name: str) -> list[str]:
     letters = "".join(each for each in unicodedata.normalize("NFKD", name).casefold() if not unicodedata.combining(each))
     return re.findall(r"[^\W_]+", letters)
@@ -70,7 +87,7 @@ def _words(name: str) -> list[str]:
 def _spellings(name: str) -> tuple[frozenset[str], frozenset[str]]:
     """Returns the spellings of the whole name, and those of its student number and of the rest."""
     words = _words(name)
-    numbers = [word for word in words if _STUDENT_NUMBER.fullmatch(word)]
+    numbers = student_numbers(name)
     return _rotations(words), _rotations([word for word in words if word not in numbers]).union(numbers)
 
 

@@ -17,7 +17,7 @@ from raftkafka.base.texts import say, translate
 from raftkafka.teaching.fault_plans import looks_like_plan
 from raftkafka.teaching.labs.catalog import Exercise, LabError, lab_of
 from raftkafka.teaching.labs.exports import MAX_FILE_BYTES, Entry, list_entries
-from raftkafka.teaching.labs.roster import match_roster
+from raftkafka.teaching.labs.roster import assign_authors
 from raftkafka.teaching.labs.students import ExportedName, Student, parse_exported_name
 
 FAULT_PLAN = "fault-plan"
@@ -40,6 +40,8 @@ class Submission:
     source: str | None = None
     problem: str = ""
     is_late: bool = False
+    candidates: Sequence[Student] = ()
+    """The students in the roster whose file this may be, if it cannot be assigned to one of them."""
 
 
 @attrs.frozen(kw_only=True)
@@ -51,6 +53,8 @@ class HandedIn:
     """The owner and the path of each file that is no solution. A file that the lecturer or a tool has put there has no owner."""
     unlisted: Collection[Student]
     """The students that the roster lacks, if there is a roster."""
+    ambiguous: Mapping[Student, Sequence[Student]]
+    """Each author who cannot be assigned to one student in the roster, with the students that the author may be."""
 
 
 def find_submissions(
@@ -66,7 +70,9 @@ def find_submissions(
         if len({each.student.id for each in origins if each is not None and each.student.id}) > 1:
             raise LabError(say("labs.several-students", language, folder=root))
         origins = [each and attrs.evolve(each, student=only_student) for each in origins]
-    listed = match_roster({each.student for each in origins if each is not None}, roster)
+    assignment = assign_authors(dict.fromkeys(each.student for each in origins if each is not None), roster)
+    listed = assignment.certain
+    ambiguous = assignment.ambiguous if only_student is None else {}
     found: dict[Student, list[Submission]] = {
         each: [] for each in (roster if only_student is None else [listed.get(only_student, only_student)])
     }
@@ -77,7 +83,8 @@ def find_submissions(
             ignored += [(None, path)] * (not entry.is_folder)
             continue
         student = listed.get(origin.student, origin.student)
-        submission = _submission(entry, Submission(student=student, file=path, is_late=origin.is_late), origin.file_name, labs, language)
+        blank = Submission(student=student, file=path, is_late=origin.is_late, candidates=ambiguous.get(student, ()))
+        submission = _submission(entry, blank, origin.file_name, labs, language)
         if submission is not None:
             found.setdefault(student, []).append(submission)
             continue
@@ -86,7 +93,12 @@ def find_submissions(
         if not entry.is_folder:
             ignored.append((student if student in found else None, path))
     submissions = [each for student, own in found.items() for each in _limited(own or [_missing(student, ignored, language)], language)]
-    return HandedIn(submissions=submissions, ignored=ignored, unlisted=[each for each in found if roster and each not in roster])
+    return HandedIn(
+        submissions=submissions,
+        ignored=ignored,
+        unlisted=[student for student in found if roster and student not in roster and student not in ambiguous],
+        ambiguous={author: students for author, students in ambiguous.items() if author in found},
+    )
 
 
 def exercise_of(file_name: str, source: str, labs: Mapping[str, Exercise], language: str) -> str:

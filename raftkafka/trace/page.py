@@ -20,7 +20,7 @@ SCRIPTS = (
     *(CATALOGUE_SCRIPT, "format.js", "texts.js", "model.js", "theme.js"),
     *("dom.js", "facts.js", "scene.js", "clients.js", "traffic.js", "records.js", "cards.js", "arrows.js", "picture.js"),
     *("timeline.js", "overview.js", "numbers.js", "why.js", "playback.js", "events.js", "timeline_controls.js", "summary.js"),
-    *("focus.js", "page.js"),
+    *("steps.js", "step_causes.js", "focus.js", "page.js"),
 )
 """The viewer's scripts, in dependency order."""
 DATA = "{{data}}"

@@ -130,6 +130,7 @@ function showMoment() {
   const [violation] = trace.violations;
   const moment = trace.moment || (model.violations.length ? { at: model.violations[0].at } : null);
   const saved = trace.focus || {};
+  state.chosenStep = null;
   if (violation) {
     const offset = /(?:\bat(?: offsets?)? |\boffset |-\d+=)(\d+)(?: and (\d+))?/.exec(violation.text);
     const isRaft = /^Q\d/.test(violation.invariant);

@@ -6,6 +6,7 @@ const state = {
   from: 0, to: 1, cursor: 0, limit: Infinity, playing: false, search: "", steps: null,
   following: false, // Whether the cursor follows the end of a live trace.
   partition: "", // The partition that is shown if the focus names none.
+  chosenStep: null, // The step of a student's node that the user went to. Several steps can have the same time.
   // The filters of the timeline:
   kinds: { raft: true, control: true, fetch: true, produce: true, consume: false, group: false, client: false }, idle: false,
   marks: Object.fromEntries(Object.keys(MARKS).map((what) => [what, !HIDDEN_MARKS.includes(what)])), shown: {}, hovered: null,
@@ -35,6 +36,8 @@ function draw() {
     drawPicture();
   }
   showNumbers(state.cursor);
+  drawStepPanel();
+  markCurrentCause();
   showEvents();
   showSlider();
   Object.assign(redraw, { last: performance.now(), cost: performance.now() - began });
@@ -55,6 +58,8 @@ const KEYS = {
   ArrowRight: (event) => (event.shiftKey ? stepEvents(1) : stepCursor(1)),
   ",": () => stepMessages(-1),
   ".": () => stepMessages(1),
+  "[": () => moveByStep(-1),
+  "]": () => moveByStep(1),
   " ": () => play(!state.playing),
   "+": () => zoom(0.6),
   "=": () => zoom(0.6),
@@ -69,7 +74,8 @@ const KEYS = {
 function listenToControls() {
   document.addEventListener("keydown", (event) => {
     const { tagName, type } = event.target;
-    if (tagName === "TEXTAREA" || tagName === "SELECT" || (tagName === "INPUT" && type !== "range")) return;
+    if (tagName === "TEXTAREA" || tagName === "SELECT" || (tagName === "INPUT" && type !== "range" && type !== "checkbox")) return;
+    if (event.key === " " && type === "checkbox") return;
     if ((event.key === " " || event.key === "Enter") && /^(BUTTON|A|SUMMARY)$/.test(tagName)) return;
     const act = KEYS[event.key];
     if (!act || event.ctrlKey || event.metaKey) return;
@@ -117,6 +123,7 @@ function openTrace(first) {
   });
   buildHead();
   buildSummary();
+  buildStepPanel();
   buildSubjects();
   listenToTimeline();
   listenToOverview();

@@ -278,7 +278,10 @@ function lastRequest(predicate, before) {
 
 /** Shows the causes of an event. Each step is a button that moves the cursor to it. */
 function showWhy(event) {
+  if (showRecordedCauses(event)) return;
   const list = element("why-list");
+  list.className = "";
+  element("why-hint").textContent = "";
   const steps = [{ event }, ...causesOf(event)].map((step) => {
     const [at, who, text] = step.event ? [step.event.at, step.event.who, `${step.event.where ? `${step.event.where} ` : ""}${step.event.shown}`]
       : step.message ? [step.message.at, step.message.from, t("why.message", { from: step.message.from, to: step.message.to, what: messageText(step.message) })]
@@ -302,6 +305,10 @@ function showWhy(event) {
     steps.push(line);
   }
   list.replaceChildren(...steps);
+  revealWhy();
+}
+
+function revealWhy() {
   element("why").hidden = false;
   element("why").scrollIntoView?.({ block: "nearest" });
 }

@@ -76,11 +76,11 @@ def _senders(last: Step) -> Iterator[Cause]:
     sender = last.message.step if last.message is not None else None
     if sender is None:
         return
-    if sender.message is not None or _changes_disk(sender):
-        yield Cause(sender, list(sender.changes))
+    if sender.message is not None or _disk_changes(sender):
+        yield Cause(sender, _disk_changes(sender) or list(sender.changes))
     requester = sender.message.step if sender.message is not None else None
-    if requester is not None and _changes_disk(requester):
-        yield Cause(requester, list(requester.changes))
+    if requester is not None and _disk_changes(requester):
+        yield Cause(requester, _disk_changes(requester))
 
 
 def _last_writers(writers: Writers) -> Iterator[Cause]:
@@ -114,11 +114,11 @@ def _losses(steps: Sequence[Step]) -> Iterator[Cause]:
     """Yields the last truncation or restart of each node. These make false what the other nodes know about it."""
     latest = {step.node: step for step in steps if step.is_start} | {step.node: step for step in steps if step.truncates_log}
     for step in sorted(latest.values(), key=lambda step: (not step.truncates_log, -step.number))[:MAX_LOSSES]:
-        yield Cause(step, [key for key in step.changes if key.is_on_disk])
+        yield Cause(step, _disk_changes(step))
 
 
-def _changes_disk(step: Step) -> bool:
-    return any(key.is_on_disk for key in step.changes)
+def _disk_changes(step: Step) -> list[Key]:
+    return [key for key in step.changes if key.is_on_disk]
 
 
 def _shown(step: Step, keys: Mapping[Key, None]) -> list[Key]:

@@ -24,6 +24,8 @@ LATE_US = 30 * US_PER_MS
 """A message that takes longer than this was delayed by a fault. Most messages take less than 5 ms."""
 MAX_RECORDED_CHARS, MAX_WORK = 2_000_000, 1_500_000
 """After this many characters of changes, or this many formatted values, the remaining steps record only the disk."""
+MAX_SHOWN_MESSAGES = 8
+"""The viewer lists this many of the messages that one step sends."""
 LOG = Key("disk.log", is_on_disk=True)
 
 
@@ -161,7 +163,8 @@ class StepLog:
                 None if step.message is None else message_row(step.message),
                 index(step.timer),
                 [[keys.setdefault(key, len(keys)), index(change.after)] for key, change in step.changes.items()],
-                [[index(message.receiver), index(message.text)] for message in step.sent],
+                [[index(message.receiver), index(message.text)] for message in step.sent[:MAX_SHOWN_MESSAGES]],
+                len(step.sent),
             ]
             for step in self.steps
         ]

@@ -1,0 +1,82 @@
+"""The report of a project shows the steps that led to a failure, and the attributes of the failing node."""
+
+from __future__ import annotations
+
+import json
+import sys
+
+import pytest
+
+from raftkafka.teaching.labs.grader import check
+from raftkafka.teaching.labs.projects import steps
+from raftkafka.teaching.labs.projects.catalog import PROJECTS
+from raftkafka.teaching.labs.projects.causes import MAX_CAUSES
+from raftkafka.teaching.labs.report import Report
+from tests.labs.projects.bugs import BUGS, SOLUTIONS
+
+pytestmark = pytest.mark.slow
+
+VOTES_TWICE = BUGS["raft: forgets its vote on a heartbeat"].source
+
+
+def played(source: str, case: str) -> Report:
+    return check(PROJECTS[source.split()[2]], source, case=case)
+
+
+def with_attributes(source: str, statement: str) -> str:
+    return source.replace("        self.env = env\n", f"        self.env = env\n        {statement}\n")
+
+
+def causes_in(report: Report) -> list[tuple[str, list[str]]]:
+    """Returns the message of each cause, and the names of the values for which it was selected."""
+    recorded = report.trace["student_steps"]
+    messages = [row[3] for row in recorded["rows"]]
+    chain = recorded["failures"][0]["chain"]
+    return [(recorded["texts"][messages[number][1]] if messages[number] else "", names) for number, names in chain]
+
+
+def test_chain_has_the_fetch_of_an_earlier_epoch_that_set_a_stale_offset() -> None:
+    report = played(BUGS["kafka: keeps the followers' offsets of an earlier epoch"].source, "leader-returns")
+    causes = causes_in(report)
+    assert any(message.startswith("Fetch(leader_epoch=0") and "end_offsets[2]" in names for message, names in causes), report.text
+    assert len(causes) <= MAX_CAUSES + 1
+
+
+def test_chain_has_the_vote_and_the_heartbeat_that_erased_it() -> None:
+    report = played(VOTES_TWICE, "split-vote")
+    writers = [message.partition("(")[0] for message, names in causes_in(report) if "disk.voted_for" in names]
+    assert writers[-3:] == ["RequestVote", "AppendEntries", "RequestVote"], report.text
+
+
+def test_chain_leaves_out_a_value_that_the_failing_step_did_not_read() -> None:
+    report = played(VOTES_TWICE, "split-vote")
+    assert "  votes = {" in report.text
+    assert all("votes" not in names for _, names in causes_in(report)), report.text
+
+
+def test_report_marks_a_late_message_and_the_attributes_that_it_changed() -> None:
+    text = played(BUGS["raft: counts the responses of an old term"].source, "late-responses").text
+    assert "LATE: this message was sent at" in text
+    assert "\n* match_index = {2: " in text
+    assert "\n  role = 'leader'" in text
+    assert "env =" not in text
+
+
+def test_recording_is_repeatable_and_does_not_change_the_run() -> None:
+    odd_class = "class Odd:\n    def __repr__(self):\n        return str(random.random())\n\n\nclass RaftNode:"
+    source = with_attributes(SOLUTIONS["raft"], "self.odd = {Odd(), object()}").replace("class RaftNode:", odd_class)
+    tracer = sys.gettrace()
+    first, second, plain = (played(text, "first-election") for text in (source, source, SOLUTIONS["raft"]))
+    assert json.dumps(first.trace) == json.dumps(second.trace)
+    assert first.trace["messages"] == plain.trace["messages"]
+    assert "{<object>, Odd()}" in first.trace["student_steps"]["texts"]
+    assert sys.gettrace() is tracer
+
+
+def test_run_with_too_many_changes_records_only_the_disk(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(steps, "MAX_RECORDED_CHARS", 600)
+    report = played(VOTES_TWICE, "split-vote")
+    recorded = report.trace["student_steps"]
+    assert 0 < recorded["with_attributes"] < len(recorded["rows"])
+    assert "role =" not in report.text
+    assert "disk.voted_for = None" in report.text

@@ -19,6 +19,7 @@ from raftkafka.base.rule_texts import RULE_TEXTS
 from raftkafka.cli.sim_input import RunInput
 from raftkafka.cli.sim_summary import Summary
 from raftkafka.cli.sim_trace import merged, print_lines, print_trace, shown
+from raftkafka.cluster.hints import counted
 from raftkafka.simulation.events import US_PER_SECOND
 from raftkafka.simulation.run import Result, run_seed
 from raftkafka.simulation.shrink import Failure
@@ -89,8 +90,8 @@ def simulate(given: RunInput, wanted: RunOutputs | None = None, *, plan_file: st
         _notice(f"this run passed without the rule {rule.value}. `raftkafka rules {rule.value}` shows one that fails.")
     print(
         f"seed {given.seed}, profile {given.profile_name}: passed; {result.acknowledged} batches acknowledged, "
-        f"{len(result.plan.faults) - len(too_late)} faults in {result.virtual_ms / 1000:.1f} virtual s, {result.events} events, "
-        f"digest {result.digest}"
+        f"{counted(len(result.plan.faults) - len(too_late), 'fault')} in {result.virtual_ms / 1000:.1f} virtual s, "
+        f"{result.events} events, digest {result.digest}"
     )
     return 0
 

@@ -155,7 +155,7 @@ def test_plan_with_a_misspelled_config_is_a_usage_error(tmp_path: Path) -> None:
 def test_passed_run_names_the_faults_and_rules_that_had_no_effect(tmp_path: Path) -> None:
     (tmp_path / "plan").write_text("set duration_ms 500\nbreak a-late-end-ends-nothing\n100 ms +100 pause n2\n900000 ms +1000 kill n1\n")
     result = call("sim", "--plan", str(tmp_path / "plan"))
-    assert (result.exit_code, " 1 faults in " in result.output) == (0, True)
+    assert (result.exit_code, " 1 fault in " in result.output) == (0, True)
     assert "'900000 ms +1000 kill n1' was not injected" in result.output
     assert "`raftkafka rules reject-stale-end-txn`" in result.output
 

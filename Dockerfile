@@ -4,6 +4,7 @@ COPY pyproject.toml requirements.lock README.md LICENSE NOTICE /usr/src/raftkafk
 COPY raftkafka /usr/src/raftkafka/raftkafka
 COPY cluster /usr/src/raftkafka/cluster
 COPY configs /usr/src/raftkafka/configs
+COPY examples /usr/src/raftkafka/examples
 COPY jepsen_like /usr/src/raftkafka/jepsen_like
 RUN python -m venv /opt/kafka/venv \
     && /opt/kafka/venv/bin/python -m pip install --only-binary :all: --constraint /usr/src/raftkafka/requirements.lock /usr/src/raftkafka \

@@ -1,4 +1,4 @@
-"""`raftkafka generate ...`: prints files for Prometheus and Grafana, and writes wrapper scripts for the Kafka tools."""
+"""`raftkafka generate ...`: prints files for Prometheus and Grafana, and writes example services and scripts for the Kafka tools."""
 
 from __future__ import annotations
 
@@ -8,13 +8,17 @@ from pathlib import Path
 
 import click
 
+from raftkafka.base.data_files import EXAMPLES
 from raftkafka.cli.cluster_commands import name_option, reports_errors
 from raftkafka.cli.help_sections import SectionedGroup
+
+LEFT_BY_RUNS = frozenset({"target", "reports", ".venv", "__pycache__"})
+"""The folders that a build or a chaos run leaves in an example. They are not part of it."""
 
 
 @click.group("generate", cls=SectionedGroup)
 def generate() -> None:
-    """Generate monitoring configs and Kafka tool scripts."""
+    """Generate examples, monitoring configs and tool scripts."""
 
 
 @generate.command("prometheus-config")
@@ -72,3 +76,36 @@ def scripts(directory: Path) -> None:
     except OSError as error:
         raise click.ClickException(f"{error.filename or directory}: {error.strerror}") from None
     click.echo(f"{directory}: wrote the scripts of the Kafka tools")
+
+
+@generate.command("example")
+@click.argument("name")
+@click.argument("directory", type=click.Path(path_type=Path, file_okay=False), required=False)
+def example(name: str, directory: Path | None) -> None:
+    """Write an example service with its chaos.toml.
+
+    NAME is billing, connect, outbox, protobuf, spring, sqlite or streams. DIRECTORY (default: NAME) must be new or empty.
+    """
+    names = sorted(path.parent.name for path in EXAMPLES.glob("*/chaos.toml"))
+    if name not in names:
+        raise click.BadParameter(f"there is no example {name!r}. Choose one of: {', '.join(names)}.", param_hint="NAME")
+    directory = directory or Path(name)
+    try:
+        if directory.exists() and any(directory.iterdir()):
+            raise click.ClickException(f"{directory} is not empty. Name a new directory: raftkafka generate example {name} DIRECTORY")
+        written = _copy_example(EXAMPLES / name, directory)
+    except OSError as error:
+        raise click.ClickException(f"{error.filename or directory}: {error.strerror}") from None
+    click.echo(f"{directory}: wrote {', '.join(written)}")
+
+
+def _copy_example(source: Path, directory: Path) -> list[str]:
+    """Copies an example and returns the names of its files. Permissions are not copied, because an installation may be read-only."""
+    written = []
+    for path in source.rglob("*"):
+        relative = path.relative_to(source)
+        if path.is_file() and LEFT_BY_RUNS.isdisjoint(relative.parts):
+            (directory / relative).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copyfile(path, directory / relative)
+            written.append(str(relative))
+    return sorted(written)

@@ -43,6 +43,10 @@ def install_requirements(folder: Path) -> None:
         installed.touch()
 
 
+def build_nothing(folder: Path) -> None:
+    """Does nothing, for an example that needs only the dependencies of raftkafka."""
+
+
 def build_outbox(folder: Path) -> None:
     """Checks that curl and PostgreSQL are installed, and installs the Python packages."""
     require("curl")
@@ -71,6 +75,7 @@ EXAMPLES = {
     for example in (
         Example("outbox", build_outbox, "input-lost", "accepted-before-acknowledgement"),
         Example("protobuf", install_requirements, "input-lost", "committed-before-acknowledgement"),
+        Example("sqlite", build_nothing, "input-repeated"),
         Example("spring", build_with_maven, "input-lost", "committed-before-acknowledgement"),
         Example("streams", build_with_maven, "verify-failed"),
         Example("connect", build_connect, "input-lost", "committed-before-processing"),
@@ -86,7 +91,7 @@ def environment(example: Example, variant: str) -> dict[str, str]:
     return {
         **os.environ,
         "MISTAKE": "1" if variant == "bug" else "0",
-        "PATH": os.pathsep.join((str(BUILD / example.name / "bin"), os.environ["PATH"])),
+        "PATH": os.pathsep.join((str(BUILD / example.name / "bin"), str(Path(sys.executable).parent), os.environ["PATH"])),
     }
 
 

@@ -6,4 +6,5 @@ from tests.examples.suite import EXAMPLES, EXAMPLES_FOLDER
 
 
 def test_every_example_with_a_chaos_file_has_an_expected_finding() -> None:
-    assert {path.parent.name for path in EXAMPLES_FOLDER.glob("*/chaos.toml")} == set(EXAMPLES)
+    """The test of the service tutorial runs `billing`, whose bug is fixed by an edit."""
+    assert {path.parent.name for path in EXAMPLES_FOLDER.glob("*/chaos.toml")} == {*EXAMPLES, "billing"}

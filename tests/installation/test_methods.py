@@ -71,6 +71,7 @@ def test_pip_installs_a_working_program(method: str, python: str, versions: str,
     folder.mkdir()
     run(scripts / "python", "-c", IMPORT_EVERYTHING, cwd=folder)
     check_secured_cluster(scripts / "raftkafka", folder)
+    assert "chaos.toml, service.py" in run(scripts / "raftkafka", "generate", "example", "billing", cwd=folder)
     (folder / "test_plugin.py").write_text("def test_topic(kafka):\n    assert kafka.topic('orders')\n")
     assert "1 passed" in run(scripts / "pytest", cwd=folder)
 

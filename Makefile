@@ -291,6 +291,10 @@ chaos-advice: $(VENV)/.dev ## try the reports' advice in each library and framew
 chaos-examples: $(VENV)/.dev ## test chaos runs on the services in examples/ | SEED=1,2,3
 	@$(PY) -m tests.examples.suite $(call option,SEED,--seeds)
 
+.PHONY: pictures
+pictures: $(VENV)/.dev ## renew the tutorials' pictures (needs Chromium)
+	@$(PY) -m tests.tutorials.pictures
+
 coverage: $(VENV)/.dev ## measure test coverage
 	@$(PY) -m coverage run -m pytest -m "not java" $(call setting,T) && $(PY) -m coverage report
 

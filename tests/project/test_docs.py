@@ -32,7 +32,7 @@ COMMAND = re.compile(r"(?:\$ )?(?:\./|[\w./]*bin/)?(raftkafka|kafka-[a-z0-9-]+)(
 OPTION = re.compile(r"(?<![\w-])--?[a-zA-Z][\w.-]*")
 LINK = re.compile(r"\]\(([^)\s]+)\)")
 NO_TOOLS = {"kafka-python"}
-NO_VARIABLES = {"PATH", "RAFTKAFKA_INSTALLER", "CN"}  # CN= starts the subject of a certificate
+NO_VARIABLES = {"MISTAKE", "PATH", "RAFTKAFKA_INSTALLER", "CN"}  # CN= starts the subject of a certificate
 
 
 def typed(text: str) -> Iterator[str]:
@@ -62,7 +62,7 @@ def errors_in(text: str) -> Iterator[str]:
             arguments = re.sub(r'"[^"]*"', "ARGUMENT", command[2].strip())
             # Text after two spaces or a tab describes the command, and is not part of it.
             yield from wrong_in(command[1], re.split(r"  |\t", arguments)[0].split())
-        elif piece.startswith("--") and piece.split()[0] not in all_options():
+        elif re.match(r"--\w", piece) and piece.split()[0] not in all_options():
             yield f"{piece}: no command has this option"
 
 

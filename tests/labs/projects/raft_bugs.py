@@ -29,6 +29,8 @@ CONSISTENCY_CHECK = "        if previous > len(log) or"
 ENTRY_LOOP = "        for index, entry in enumerate("
 RESPONSE_TERM = '"leader" or response.term != self.disk.current_term:'
 TICKS_SEND_AT_ONCE = "; to, kind, fields = self.outbox.pop(); self.env.send(to, kind, **fields)"
+BACKS_UP_BY_HALVES = {"min(self.next_index[peer], previous)": "min(self.next_index[peer], previous // 2)"}
+"""A correct change. A leader that backs up by one entry finds the exact end of the common prefix, which hides some bugs."""
 SENDS_NO_OP = "The leader sends its no-op until the follower has it, so it sends an empty request only to a follower whose log matches."
 SENDS_WHOLE_LOG = "Every request reaches the end of the leader's log, so leader_commit is never above the last new entry."
 
@@ -306,8 +308,13 @@ LOG_BUGS = [
             "max(self.deferred.get(leadership, 0), last_new)": "len(log)",
             "max(self.match_index[peer], response.index)": "max(self.match_index[peer], min(response.index, len(self.disk.log)))",
         },
-        {"success=True, ": "success=True, index=len(log), ", "[peer], last_sent)": "[peer], min(response.index, len(self.disk.log)))"},
+        {
+            "success=True, ": "success=True, index=len(log), ",
+            "[peer], last_sent)": "[peer], min(response.index, len(self.disk.log)))",
+            **BACKS_UP_BY_HALVES,
+        },
         {"match=end": "match=len(log)", "[peer], response.match)": "[peer], min(response.match, len(self.disk.log)))"},
+        harmless={GROUP_COMMIT: "Every request includes the no-op or follows it, so a follower that accepts one has no stale entry."},
         cause="commit-on-minority",
     ),
     bug(
@@ -315,8 +322,7 @@ LOG_BUGS = [
         2,
         {
             FOLLOWER_COMMIT: "min(request.leader_commit, len(log))",
-            # A leader that backs up by one entry finds the exact end of the common prefix, which hides this bug.
-            "min(self.next_index[peer], previous)": "min(self.next_index[peer], previous // 2)",
+            **BACKS_UP_BY_HALVES,
         },
         {FOLLOWER_COMMIT: "min(request.leader_commit, len(log))"},
         {TICKS_FOLLOWER_COMMIT: "min(request.leader_commit, len(log))"},

@@ -1,5 +1,5 @@
 # lab: raft
-"""A solution of the Raft project that syncs votes at once, and entries later on a timer.
+"""A solution of the Raft project that syncs votes at once, and entries after a random delay, as a slow disk would.
 
 A follower sends one response for all the entries that a sync covers, and the leader counts only its own synced entries. It also has a
 pre-vote, leader stickiness, a leader that resigns without a quorum, a no-op, and a fast backup in which the leader looks up the term.
@@ -8,7 +8,7 @@ pre-vote, leader stickiness, a leader that resigns without a quorum, a no-op, an
 import random
 
 HEARTBEAT_MS = 50
-FLUSH_MS = 15
+MIN_FLUSH_MS, MAX_FLUSH_MS = 2, 40
 STICKY_MS = 140
 QUORUM_MS = 400
 
@@ -85,7 +85,7 @@ class RaftNode:
     def flush_soon(self):
         if not self.is_flush_due:
             self.is_flush_due = True
-            self.env.set_timer("flush", FLUSH_MS)
+            self.env.set_timer("flush", random.randint(MIN_FLUSH_MS, MAX_FLUSH_MS))
 
     def flush(self):
         self.is_flush_due = False

@@ -1,7 +1,7 @@
 """Builds the site: a directory of static files that any web server can serve, and that makes no requests to other servers.
 
-Pyodide (Python for browsers) and the other dependencies are downloaded in pinned versions with npm and pip, and cached. None of them is
-stored in this repository.
+Pyodide (Python for browsers), CodeMirror and the other dependencies are downloaded in pinned versions with npm and pip, and cached. None
+of them is stored in this repository.
 """
 
 from __future__ import annotations
@@ -9,7 +9,6 @@ from __future__ import annotations
 import gzip
 import json
 import shutil
-import subprocess
 import sys
 import tarfile
 import zipfile
@@ -21,7 +20,10 @@ import raftkafka
 from raftkafka.base import texts
 from raftkafka.base.data_files import CONFIGS
 from raftkafka.teaching.lessons import Lesson
+from raftkafka.teaching.site.codemirror_bundle import codemirror_bundle
 from raftkafka.teaching.site.lab_page import lecturer_files, write_lab_page
+from raftkafka.teaching.site.programs import BuildError as BuildError
+from raftkafka.teaching.site.programs import require_node, run_program
 from raftkafka.teaching.site.texts import page_data, source_pages
 from raftkafka.trace.page import SCRIPTS, hosted_page, viewer_file
 
@@ -37,7 +39,6 @@ HISTORY = ("__init__.py", "history.py", "checker")
 """The parts of `jepsen_like` that check the history of a run."""
 OWN_SCRIPTS = ("lesson.js", "settings.js", "lab.js", "site.js")
 OWN_PAGES = (*OWN_SCRIPTS, "start.js", "worker.js", "unpack.js", "site.css")
-LONGEST_LINE = 1_000
 LICENSES = """In addition to raftkafka (Apache License 2.0), this directory contains:
 
 Pyodide, Mozilla Public License 2.0, https://github.com/pyodide/pyodide
@@ -47,12 +48,9 @@ attrs, MIT License, https://github.com/python-attrs/attrs
 cramjam, MIT License, https://github.com/milesgranger/cramjam
 msgpack, Apache License 2.0, https://github.com/msgpack/msgpack-python
 xxhash, BSD 2-Clause License, https://github.com/ifduyue/python-xxhash
+CodeMirror and its dependencies, MIT License (see codemirror-licenses.txt), https://codemirror.net
 """
 TITLE = "raftkafka: a Kafka-compatible cluster in your browser"
-
-
-class BuildError(Exception):
-    """Raised if a download or a build step fails."""
 
 
 def build(output: Path, cache: Path, *, lessons: Sequence[Lesson], labs_folder: Path | None = None, hide_solutions: bool = False) -> int:
@@ -67,9 +65,12 @@ def build(output: Path, cache: Path, *, lessons: Sequence[Lesson], labs_folder: 
     for name in PYODIDE_FILES:
         shutil.copy(pyodide / name, fresh / "pyodide" / name)
     shutil.copy(hash_wasm / "dist" / "crc32.umd.min.js", fresh / "hash-wasm.js")
+    codemirror = codemirror_bundle(cache)
+    (fresh / "codemirror.js").write_text(codemirror.script, encoding="utf-8")
+    (fresh / "codemirror-licenses.txt").write_text(codemirror.licenses, encoding="utf-8")
     program = cache / "program.zip"
     _write_program(program, fresh / "files.gz", _wheels(cache), dict(lecturer_files(labs_folder)))
-    _run(
+    run_program(
         ["node", str(resources.files(__package__) / "freeze.mjs"), str(fresh), str(program)],
         "Node.js could not create Python's memory snapshot",
     )
@@ -95,9 +96,9 @@ def _npm(package: str, cache: Path) -> Path:
     """Returns the directory of an unpacked npm package, and downloads the package if it is not cached."""
     folder = cache / package
     if not folder.exists():
-        if shutil.which("npm") is None:
-            raise BuildError("npm and node are needed to build the site. Install Node.js, which includes npm.")
-        name = _run(["npm", "pack", "--silent", "--pack-destination", str(cache), package], f"npm could not download {package}").split()[-1]
+        require_node()
+        command = ["npm", "pack", "--silent", "--pack-destination", str(cache), package]
+        name = run_program(command, f"npm could not download {package}").split()[-1]
         fresh = cache / f"{package}.new"
         shutil.rmtree(fresh, ignore_errors=True)
         with tarfile.open(cache / name) as archive:
@@ -127,7 +128,7 @@ def _wheels(cache: Path) -> list[Path]:
             str(folder),
             *WHEELS,
         ]
-        _run(command, "pip could not download the WebAssembly wheels")
+        run_program(command, "pip could not download the WebAssembly wheels")
     return sorted(folder.glob("*.whl"))
 
 
@@ -174,12 +175,3 @@ def _own_files() -> Iterator[tuple[str, Path]]:
     for path in sorted(checker_root.rglob("*.py")):
         if path.relative_to(checker_root).parts[0] in HISTORY:
             yield f"jepsen_like/{path.relative_to(checker_root).as_posix()}", path
-
-
-def _run(command: list[str], message: str) -> str:
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    if done.returncode:
-        # Longer lines are minified source code.
-        output = [line for line in (done.stderr or done.stdout).splitlines() if len(line) < LONGEST_LINE]
-        raise BuildError(f"{message}:\n" + "\n".join(output[-30:]))
-    return done.stdout

@@ -1,4 +1,4 @@
-"""Browser tests of the built site: run digests, fault injection by click, links that disable a safety rule, and lessons."""
+"""Browser tests of the built site: run digests, fault injection by click, links that disable a safety rule, lessons and labs."""
 
 from __future__ import annotations
 
@@ -7,8 +7,10 @@ import http.server
 import re
 import shutil
 import threading
+import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -16,10 +18,11 @@ from raftkafka.base.rules import Rule
 from raftkafka.simulation.profiles import load_profile
 from raftkafka.simulation.run import run_seed
 from raftkafka.teaching.course import course
+from raftkafka.teaching.labs.exports import MAX_FILE_BYTES
 from raftkafka.teaching.labs.grader import check
 from raftkafka.teaching.labs.projects.catalog import PROJECTS
 from raftkafka.teaching.site.build import build
-from tests.labs.projects.bugs import BUGS
+from tests.labs.projects.bugs import BUGS, SOLUTIONS
 from tests.simulation.counterexample import read
 from tests.trace.browser import PHONE, expect, opened
 
@@ -180,44 +183,180 @@ def test_student_drops_a_raft_message_and_forces_a_timeout(site: str) -> None:
         expect(page.locator("#caption")).to_contain_text(f"rejected the pre-vote of {name}")
 
 
+# The page for labs
+
+SMALL_LAPTOP = {"width": 1366, "height": 650}
+"""What a browser leaves of a screen of 1366 by 768 pixels."""
+
+
+def labs_address(site: str, rest: str) -> str:
+    return site.replace("index.html", f"labs.html{rest}")
+
+
+def code_in(page: Any) -> str:
+    return page.evaluate("editor.code.text")
+
+
+def open_file(page: Any, content: bytes, notice: str) -> None:
+    """Chooses a file, and waits until the page shows this notice about it."""
+    page.evaluate("showNotice('')")
+    page.locator("#file").set_input_files({"name": "mine.py", "mimeType": "text/x-python", "buffer": content})
+    expect(page.locator("#notice")).to_contain_text(notice, timeout=SIMULATION_TIMEOUT_MS)
+
+
+def wait_for_result(page: Any) -> None:
+    page.locator("#status:is(.passed, .failed, .error)").wait_for(timeout=SIMULATION_TIMEOUT_MS)
+
+
+def test_site_has_the_licenses_of_the_editor(site: str) -> None:
+    without_proxy = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with without_proxy.open(site.replace("index.html", "codemirror-licenses.txt")) as response:
+        licenses = response.read().decode()
+    assert "--- @codemirror/view " in licenses
+    assert licenses.count("Permission is hereby granted") == len(re.findall(r"^--- ", licenses, re.MULTILINE))
+
+
+def test_editor_opens_the_code_that_a_release_stored_and_indents_as_it_does(site: str) -> None:
+    stored = "# lab: isr\ndef is_lagging():\n\tif 한글:"
+    with opened(labs_address(site, "?lang=ko#isr"), size=PHONE, scheme="dark") as page:
+        page.evaluate("text => localStorage.setItem('raftkafka.lab.isr', text)", stored)
+        page.reload()
+        page.get_by_role("tab", name="코드").click()
+        expect(page.locator("#source .tok-keyword")).to_have_text(["def", "if"])
+        page.locator("#source").press("ControlOrMeta+End")
+        page.keyboard.type("\npass")
+        assert code_in(page) == f"{stored}\n\t\tpass"
+        page.keyboard.press("Shift+Tab")
+        assert code_in(page) == f"{stored}\n\tpass"
+        page.keyboard.press("Tab")
+        assert page.evaluate("localStorage.getItem('raftkafka.lab.isr')") == f"{stored}\n\t\tpass"
+        page.clock.set_fixed_time(0)  # CodeMirror allows only two seconds between these keys.
+        page.keyboard.press("Escape")
+        page.keyboard.press("Shift+Tab")
+        expect(page.locator("#source")).not_to_be_focused()
+        assert page.evaluate("document.documentElement.scrollWidth") <= PHONE["width"]
+
+        other_tab = page.context.new_page()
+        other_tab.goto(labs_address(site, "#isr"))
+        other_tab.evaluate("editor.code.replace('# from another tab')")
+        page.wait_for_function("editor.code.text === '# from another tab'")
+
+
+def test_editor_opens_files_as_they_are_saved_and_asks_before_it_replaces_code(site: str) -> None:
+    source = "# lab: vote\n# 똠방 투표\ndef grant_vote():\n\treturn True\n"  # EUC-KR lacks the first syllable, and CP949 has it.
+    with opened(labs_address(site, "#vote")) as page:
+        for encoding in ("utf-8-sig", "utf-16", "utf-16-be", "cp949"):
+            open_file(page, source.replace("\n", "\r\n").encode(encoding), "CP949" if encoding == "cp949" else "Opened mine.py")
+            assert code_in(page) == source
+        open_file(page, b"#" * (MAX_FILE_BYTES + 1), "larger than")
+        open_file(page, b"", "empty")
+        open_file(page, b"PK\x03\x04\x14\x00", "not Python")
+        open_file(page, b"# lab: <b>\n", "no lab “<b>”")
+
+        question = page.evaluate("""async () => {
+            const realConfirm = window.confirm;
+            const asked = new Promise((resolve) => (window.confirm = (text) => void resolve(text)));
+            const dataTransfer = new DataTransfer();
+            dataTransfer.items.add(new File(["x = 1"], "dropped.py"));
+            element("source").dispatchEvent(new DragEvent("drop", { dataTransfer, bubbles: true, cancelable: true }));
+            return asked.finally(() => (window.confirm = realConfirm));
+        }""")
+        assert "will replace the code" in question
+        assert code_in(page) == source, "the student has declined"
+
+        page.on("dialog", lambda dialog: dialog.accept())
+        open_file(page, "x = 1\n# café\n".encode("latin-1"), "first in line 2")
+        page.keyboard.press("ControlOrMeta+z")
+        assert code_in(page) == source
+
+        starter = PROJECTS["raft"].starter("en")
+        open_file(page, starter.encode(), "Opened mine.py")
+        assert page.url.endswith("#raft")
+        assert code_in(page) == starter
+        expect(page.locator("#source").get_by_text("RaftNode", exact=True)).to_be_in_viewport()  # The handout above it is folded.
+        page.locator("#lab-name").select_option("vote")
+        page.wait_for_function("text => editor.code.text === text", arg=source)
+
+
 @pytest.mark.long
 def test_lab_in_the_browser_grades_a_wrong_solution_and_shows_its_failed_run(site: str) -> None:
-    with opened(site.replace("index.html", "labs.html#vote")) as page:
-        source = page.locator("#source")
-        source.fill(source.input_value().partition("    raise NotImplementedError")[0] + "    return False\n")
+    with opened(labs_address(site, "#vote")) as page:
+        page.locator("#source").fill(code_in(page).partition("    raise NotImplementedError")[0] + "    return False\n")
         page.reload()
         page.get_by_role("button", name="Check").click()
-        page.locator("#status:is(.passed, .failed, .error)").wait_for(timeout=SIMULATION_TIMEOUT_MS)
+        wait_for_result(page)
         expect(page.locator("#status.failed")).to_contain_text("Score: ")
         expect(page.locator("#report")).to_contain_text("grant_vote(candidate_id=")
+        page.get_by_role("tab", name="Viewer").click()
         failed_run = page.frame_locator("#failed-run")
         expect(failed_run.locator(".card.highlighted")).to_contain_text("votedFor", timeout=SIMULATION_TIMEOUT_MS)
 
 
 @pytest.mark.long
-def test_project_in_the_browser_gets_the_report_that_it_gets_in_a_terminal(site: str) -> None:
-    source = BUGS["kafka: truncates to the high watermark"].source
-    with opened(site.replace("index.html", "labs.html#kafka-replication")) as page:
+def test_project_in_the_browser_gets_the_report_of_a_terminal_and_repeats_the_failed_run(site: str) -> None:
+    bug = BUGS["kafka: truncates to the high watermark"]
+    report = check(PROJECTS["kafka-replication"], bug.source, stages=[bug.stage])
+    with opened(labs_address(site, "#kafka-replication"), size=SMALL_LAPTOP) as page:
         expect(page.locator("#task")).to_contain_text("AlterPartition")
-        page.locator("#source").fill(source)
+        page.evaluate("text => editor.code.replace(text)", bug.source)
+        page.locator("#stage").select_option(str(bug.stage))
         page.get_by_role("button", name="Check").click()
-        page.locator("#status:is(.passed, .failed, .error)").wait_for(timeout=SIMULATION_TIMEOUT_MS)
-        assert page.locator("#report").text_content() == check(PROJECTS["kafka-replication"], source).text
-        expect(page.frame_locator("#failed-run").locator("#caption")).to_contain_text("KIP-101", timeout=SIMULATION_TIMEOUT_MS)
+        wait_for_result(page)
+        assert page.locator("#report").text_content() == report.text
+        page.get_by_role("tab", name="Viewer").click()
+        viewer = page.frame_locator("#failed-run")
+        expect(viewer.locator("#caption")).to_contain_text("KIP-101", timeout=SIMULATION_TIMEOUT_MS)
+        for part in (page.locator("#code"), page.locator("#failed-run"), viewer.locator("#play")):
+            expect(part).to_be_in_viewport(ratio=0.99)
+
+        page.evaluate("text => editor.code.replace(text)", SOLUTIONS["kafka_replication"])
+        expect(page.locator("#outdated")).to_be_visible()
+        page.get_by_role("button", name="Run and view").click()
+        wait_for_result(page)
+        expect(page.locator("#status")).to_have_text(f"{report.explained_run}: passed")
+        expect(viewer.locator(".card")).to_have_count(3, timeout=SIMULATION_TIMEOUT_MS)
+        listed = page.locator("#runs option").all_text_contents()
+        assert f"✓ {report.explained_run}: passed" in listed
+        assert sum(label.startswith(("✓", "✗")) for label in listed) == len(report.runs)
+
+
+@pytest.mark.long
+def test_error_links_to_its_line_even_after_an_edit(site: str) -> None:
+    with opened(labs_address(site, "#raft")) as page:
+        source = page.locator("#source")
+        source.fill("class RaftNode:\n    def __init__(self, env)\n        pass\n")
+        source.press("Control+Enter")
+        wait_for_result(page)
+        expect(page.locator(".failing-line")).to_have_text("def __init__(self, env)")
+
+        source.fill("class RaftNode:\n    def __init__(self, env):\n        divide()\ndef divide():\n    1 / 0\n")
+        source.press("Control+Shift+Enter")
+        wait_for_result(page)
+        expect(page.locator(".failing-line")).to_have_text("1 / 0")
+        source.press("ControlOrMeta+Home")
+        page.keyboard.type("\n\n")
+        page.get_by_role("tab", name="Report").click()
+        page.get_by_role("link", name="raft.py:3").click()
+        page.keyboard.type("# ")
+        assert "\n        # divide()\n" in code_in(page)
 
 
 @pytest.mark.long
 def test_lab_in_the_browser_stops_an_endless_loop(site: str) -> None:
-    with opened(site.replace("index.html", "labs.html#my-vote")) as page:
+    with opened(labs_address(site, "#my-vote")) as page:
         expect(page.locator("#task")).to_have_text("<i>My lab</i><b>Vote.</b>")
         source = page.locator("#source")
-        head = source.input_value().partition("    raise NotImplementedError")[0]
-        source.fill(f"{head}    return sum(iter(int, 1))\n")  # This loop runs in C, where the grader cannot count lines.
-        page.evaluate("editor.limitsS.firstChecks = 1")
+        head = code_in(page).partition("    raise NotImplementedError")[0]
+        source.fill(f"{head}    return sum(iter(int, 1))\n")  # This loop runs in C, where the grader cannot count steps.
+        source.press("Control+Enter")
+        page.get_by_role("button", name="Stop").click()
+        expect(page.locator("#status")).to_have_text("You stopped the check.")
+
+        page.evaluate("grading.maxSilentS = 1")
         source.press("Control+Enter")
         expect(page.locator("#status.error")).to_contain_text("without progress", timeout=SIMULATION_TIMEOUT_MS)
 
-        page.evaluate("editor.limitsS.firstChecks = 300")
+        page.evaluate("grading.maxSilentS = 300")
         source.fill(f"{head}    while True:\n        pass\n")
         source.press("Control+Enter")
         expect(page.locator("#status.error")).to_contain_text(re.compile("Score: 0 %.*loop"), timeout=SIMULATION_TIMEOUT_MS)

@@ -14,6 +14,7 @@ import sys
 import traceback
 import types
 from collections.abc import Callable, Iterable, Sequence
+from contextvars import ContextVar
 from typing import Any
 
 from raftkafka.base.texts import phrase, translate
@@ -24,6 +25,8 @@ MAX_STEPS_PER_CALL = 1_000_000
 MAX_PRINTED_CHARS = 1_000
 MAX_SHOWN_CALLS = 4
 MODULE = "lab_solution"
+ON_CALL: ContextVar[Callable[[], None]] = ContextVar("ON_CALL", default=lambda: None)
+"""A function that runs before each call of a student's code. The site uses it to tell a slow check from a call that never returns."""
 _STEP = "__count_step__"
 
 
@@ -70,6 +73,7 @@ class StudentCode:
     def guarded(self, action: Callable[[], Any]) -> Any:
         """Calls into the student's code, and turns whatever goes wrong there into a `SolutionError`."""
         self._steps = 0
+        ON_CALL.get()()
         try:
             return action()
         except KeyboardInterrupt:

@@ -4,7 +4,11 @@ Read the modules in this order:
 
     tab.py       runs a simulator script and streams its trace to the page; also works without a browser
     forced_timeouts.py  explains what became of an election timeout that a student has forced
+    lab_tab.py   grades a lab and streams its progress to the page
     build.py     downloads the dependencies and assembles the site
+    lab_page.py  writes the page for labs, whose main script is pages/editor.js
+    codemirror_bundle.py  bundles that page's editor from the packages that codemirror/ pins
+    programs.py  runs npm, Node.js and pip for the build
     snapshot.py  prepares Python's memory snapshot at build time and completes it in the browser
     texts.py     the safety rules, the played lessons and the source pages
     pages/       the site's scripts, including the web workers that run Python and decompress its snapshot

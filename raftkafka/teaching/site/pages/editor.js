@@ -1,169 +1,187 @@
 "use strict";
-// The page for labs: a task, a text area for the solution, and the grader's report. The URL names the lab, as in `labs.html#vote`.
+// The page for labs. It opens a lab, stores the student's code, and connects the controls. The URL names the lab, as in `labs.html#vote`.
 
-const INDENT = "    ";
 const editor = {
+  labs: LABS.map((lab) => lab[language]),
   lab: null,
-  worker: firstWorker,
-  watchdog: null, // The timer that stops a check without progress. It is null while no check runs.
-  // The grader stops an endless loop by counting lines, but it cannot interrupt one operation, such as `10 ** 10 ** 10`.
-  limitsS: { firstChecks: 30, simulations: 300 },
+  code: new CodeEditor(element("code"), onEdit),
+  unsaved: new Map(), // The code that the browser's storage did not accept, by the name of its lab.
+  isAdopting: false,
 };
 
-function showStatus(text, className = "") {
-  Object.assign(element("status"), { textContent: text, className });
+/** Shows a message above the code, or removes it if the text is empty. */
+function showNotice(text) {
+  element("notice").hidden = !text;
+  element("notice-text").textContent = text;
 }
 
-// Editing
+// Storage. It may be full or forbidden, and then even `window.localStorage` throws.
 
-function draftKey() {
-  return `raftkafka.lab.${editor.lab.name}`;
-}
-
-function saveDraft() {
+function readStored(storage, key) {
   try {
-    localStorage.setItem(draftKey(), element("source").value);
-  } catch {
-    showStatus(t("editor.notSaved"), "error");
-  }
-}
-
-function storedDraft() {
-  try {
-    return localStorage.getItem(draftKey());
+    return window[storage].getItem(key);
   } catch {
     return null;
   }
 }
 
-/** Indents with Tab, and keeps the indentation after Enter. Unlike a change of `value`, `execCommand` keeps the undo history. */
-function onEditorKey(event) {
-  const { value, selectionStart, selectionEnd } = event.target;
-  const leaves = editor.previousKey === "Escape";
-  editor.previousKey = event.key;
-  if (event.isComposing) return;
-  if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) {
-    startCheck();
-  } else if (event.key === "Enter") {
-    const line = value.slice(0, selectionStart).split("\n").at(-1);
-    document.execCommand("insertText", false, `\n${/^ */.exec(line)[0]}${line.trimEnd().endsWith(":") ? INDENT : ""}`);
-  } else if (event.key === "Tab" && !event.shiftKey && !leaves && selectionStart === selectionEnd) {
-    document.execCommand("insertText", false, INDENT);
-  } else {
-    return;
+/** Stores a value, and returns whether that succeeded. */
+function writeStored(storage, key, value) {
+  try {
+    window[storage].setItem(key, value);
+    return true;
+  } catch {
+    return false;
   }
-  event.preventDefault();
 }
 
-function showLineNumber() {
-  const { value, selectionStart } = element("source");
-  element("line").textContent = t("editor.line", { line: value.slice(0, selectionStart).split("\n").length });
+/** Returns the key of a lab's code. Every release has stored the plain text under this key. */
+function draftKey(lab) {
+  return `raftkafka.lab.${lab.name}`;
+}
+
+function stageKey(lab) {
+  return `raftkafka.stage.${lab.name}`;
+}
+
+function draftOf(lab) {
+  return editor.unsaved.get(lab.name) ?? readStored("localStorage", draftKey(lab)) ?? lab.starter;
+}
+
+function onEdit() {
+  const { lab, code, unsaved } = editor;
+  if (editor.isAdopting || writeStored("localStorage", draftKey(lab), code.text)) {
+    unsaved.delete(lab.name);
+  } else {
+    unsaved.set(lab.name, code.text);
+    showNotice(t("editor.notSaved"));
+  }
+  showWhetherOutdated();
+}
+
+/** Adopts the code that another tab has stored. Otherwise the next key that is pressed here would overwrite it. */
+function adoptStoredDraft() {
+  const stored = readStored("localStorage", draftKey(editor.lab));
+  if (stored === null || stored === editor.code.text || editor.unsaved.has(editor.lab.name)) return;
+  editor.isAdopting = true; // Writing it back could overwrite the next edit in the other tab.
+  editor.code.replace(stored);
+  editor.isAdopting = false;
+  showNotice(t("editor.changedElsewhere"));
+}
+
+// Files
+
+async function openFiles(files) {
+  showCode();
+  try {
+    if (files.length !== 1) throw new UnreadableFile(t("editor.oneFile"));
+    const [file] = files;
+    const { text, warning } = await readSolution(file);
+    const lab = labOfSolution(text, file.name, editor.labs, editor.lab);
+    if (!confirmOpening(file.name, text, lab)) return;
+    window.location.hash = lab.name;
+    openLab();
+    showCode();
+    showNotice(`${t("editor.opened", { file: file.name })} ${warning}`);
+    editor.code.replace(text);
+  } catch (error) {
+    if (!(error instanceof UnreadableFile)) throw error;
+    showNotice(error.message);
+  }
+}
+
+/** Asks before a file leads to another lab or replaces the student's work. Returns whether to open it. */
+function confirmOpening(file, text, lab) {
+  const sentences = [];
+  if (lab !== editor.lab) sentences.push(t("editor.otherLab", { file, lab: lab.title }));
+  if (![lab.starter, text].includes(draftOf(lab))) sentences.push(t("editor.replacesCode", { lab: lab.title }));
+  return sentences.length === 0 || window.confirm([...sentences, t("editor.confirmOpen", { file })].join("\n\n"));
 }
 
 function downloadSolution() {
   const link = document.createElement("a");
-  link.href = URL.createObjectURL(new Blob([element("source").value], { type: "text/x-python" }));
+  link.href = URL.createObjectURL(new Blob([editor.code.text], { type: "text/x-python" }));
   link.download = editor.lab.file;
   link.click();
   URL.revokeObjectURL(link.href);
 }
 
 function resetSolution() {
-  if (!window.confirm(t("editor.confirmReset"))) return;
-  element("source").value = editor.lab.starter;
-  saveDraft();
-}
-
-// Checking
-
-function startCheck() {
-  if (editor.watchdog !== null) return;
-  element("check").disabled = true;
-  element("stop").hidden = false;
-  element("report").textContent = "";
-  element("result").hidden = element("failed-run").hidden = true;
-  showStatus(t("editor.starting"));
-  editor.watchdog = 0; // Python may take any time to download.
-  editor.worker.onmessage = ({ data }) => (data.failed ? endCheck(t("editor.failed", { error: data.failed }), "error") : onGraderMessage(JSON.parse(data.json)));
-  editor.worker.postMessage({ lab: editor.lab.name, source: element("source").value, language });
-}
-
-function expectProgress(seconds) {
-  clearTimeout(editor.watchdog);
-  editor.watchdog = setTimeout(() => endCheck(t("editor.timeout", { seconds }), "error"), seconds * 1000);
-}
-
-function onGraderMessage(message) {
-  if (message.kind === "started") {
-    showStatus(t("editor.checking"));
-    expectProgress(editor.limitsS.firstChecks);
-  } else if (message.kind === "progress") {
-    element("result").hidden = false;
-    element("report").append(`${message.line}\n`);
-    expectProgress(editor.limitsS.simulations);
-  } else {
-    endCheck(`${t("editor.score", message)}${message.summary ? `. ${message.summary}` : ""}`, message.status);
-    element("result").hidden = false;
-    element("report").textContent = message.text;
-    if (message.trace) showFailedRun(message.trace);
-  }
-}
-
-/** Ends a check. The next one gets a new Python, because a student's code can change any module. */
-function endCheck(status, className) {
-  clearTimeout(editor.watchdog);
-  editor.watchdog = null;
-  editor.worker.terminate();
-  editor.worker = newWorker();
-  element("check").disabled = false;
-  element("stop").hidden = true;
-  showStatus(status, className);
-}
-
-async function showFailedRun(failed) {
-  const page = await (await fetch("viewer.txt")).text();
-  element("failed-run").srcdoc = page.replace("{{data}}", () => JSON.stringify(failed).replaceAll("<", "\\u003c"));
-  element("failed-run").hidden = false;
+  if (window.confirm(t("editor.confirmReset"))) editor.code.replace(editor.lab.starter);
 }
 
 // The page
 
-/** Lays out a task, which is plain text for a terminal: headings, paragraphs, lists, and indented lines with a name and its meaning. */
-function taskElements(task) {
-  const lines = task.replace(/^( +- .*| {4}\S+ {2,}.*)((?:\n {4,}(?!- |\S+ {2,})\S.*)+)/gm, (_, first, rest) => first + rest.replace(/\n +/g, " "))
-    .replace(/^(\S.*)\n(?=\S)/gm, "$1 ").split("\n").filter((line) => line.trim());
-  return lines.map((line) => {
-    const [, name, meaning] = /^ {4}(\S+) {2,}(.*)/.exec(line) ?? [];
-    if (name) return tag("dl", {}, tag("dt", {}, name), tag("dd", {}, meaning));
-    if (/^ +- /.test(line)) return tag("ul", {}, tag("li", {}, line.replace(/^ +- /, "")));
-    return tag(line.startsWith(" ") ? "pre" : line.length < 20 && !/[.:]$/.test(line) ? "h3" : "p", {}, line);
-  });
+/** Opens the lab that the URL names, unless it is already open. */
+function openLab() {
+  const lab = editor.labs.find(({ name }) => [name, encodeURI(name)].includes(window.location.hash.slice(1))) ?? editor.labs[0];
+  if (lab === editor.lab) return;
+  if (grading.isRunning) stopGrading("");
+  editor.lab = lab;
+  document.title = lab.title;
+  element("lab-name").value = lab.name;
+  element("file-name").textContent = lab.file;
+  element("other-language").href = `?lang=${language === "ko" ? "en" : "ko"}#${lab.name}`;
+  editor.code.load(draftOf(lab));
+  showStages(lab);
+  showTask(lab);
+  showNotice("");
+  clearResults();
+  loadRunList();
 }
 
-function openLab() {
-  if (editor.watchdog !== null) endCheck("");
-  const labs = LABS.map((lab) => lab[language]);
-  editor.lab = labs.find((lab) => `#${lab.name}` === window.location.hash) ?? labs[0];
-  element("lab-name").value = editor.lab.name;
-  element("task-title").textContent = document.title = editor.lab.title;
-  patchChildren(element("task-text"), taskElements(editor.lab.task));
-  element("source").value = storedDraft() ?? editor.lab.starter;
-  element("other-language").href = `?lang=${language === "ko" ? "en" : "ko"}#${editor.lab.name}`;
-  element("result").hidden = true;
-  showStatus("");
+function showStages(lab) {
+  const stored = Number(readStored("localStorage", stageKey(lab)));
+  const options = [t("editor.allStages"), ...lab.stages].map((title, number) => new Option(title, number, false, number === stored));
+  element("stage").replaceChildren(...options);
+  element("stage").hidden = lab.stages.length === 0;
+}
+
+function onShortcut(event) {
+  if (event.key !== "Enter" || !(event.ctrlKey || event.metaKey) || event.isComposing) return;
+  event.preventDefault();
+  event.stopPropagation(); // CodeMirror would insert a line.
+  if (event.shiftKey) startSingleRun();
+  else startCheck();
+}
+
+/** Handles shortcuts and dropped files. The viewer's frame is a window of its own, so it needs this too. */
+function listenToWindow(target) {
+  target.addEventListener("keydown", onShortcut, { capture: true });
+  acceptDroppedFiles(target, openFiles);
+}
+
+function listenToControls() {
+  const buttons = {
+    check: startCheck,
+    rerun: startSingleRun,
+    stop: () => stopGrading(t("editor.stopped")),
+    find: () => editor.code.openSearch(),
+    open: () => element("file").click(),
+    download: downloadSolution,
+    reset: resetSolution,
+    "notice-close": () => showNotice(""),
+  };
+  for (const [id, action] of Object.entries(buttons)) element(id).addEventListener("click", action);
+  element("lab-name").addEventListener("change", ({ target }) => (window.location.hash = target.value));
+  element("stage").addEventListener("change", ({ target }) => writeStored("localStorage", stageKey(editor.lab), target.value));
+  element("runs").addEventListener("change", saveRunList);
+  element("file").addEventListener("change", ({ target }) => {
+    const files = [...target.files];
+    target.value = ""; // Without this, choosing the same file again would cause no event.
+    if (files.length) openFiles(files);
+  });
+  window.addEventListener("hashchange", openLab);
+  for (const type of ["storage", "pageshow"]) window.addEventListener(type, adoptStoredDraft);
+  window.addEventListener("beforeunload", (event) => {
+    if (editor.unsaved.size) event.preventDefault();
+  });
 }
 
 writeTexts();
 element("to-lessons").href = `index.html?lang=${language}`;
-element("lab-name").append(...LABS.map((lab) => new Option(lab[language].title, lab[language].name)));
-element("lab-name").addEventListener("change", (event) => (window.location.hash = event.target.value));
-element("source").setAttribute("aria-label", t("editor.source"));
-element("source").addEventListener("keydown", onEditorKey);
-element("source").addEventListener("input", saveDraft);
-for (const name of ["keyup", "click"]) element("source").addEventListener(name, showLineNumber);
-element("check").addEventListener("click", startCheck);
-element("stop").addEventListener("click", () => endCheck(t("editor.stopped")));
-element("download").addEventListener("click", downloadSolution);
-element("reset").addEventListener("click", resetSolution);
-window.addEventListener("hashchange", openLab);
+element("lab-name").append(...editor.labs.map((lab) => new Option(lab.title, lab.name)));
 openLab();
+listenToControls();
+listenToPanels();
+listenToWindow(window);

@@ -284,6 +284,10 @@ test-lowest: $(VENV)/.dev ## test with the lowest allowed dependency versions | 
 chaos-applications: $(VENV)/.dev ## test chaos runs on applications with known bugs | SEED=1,2,3
 	@$(PY) -m tests.applications.suite $(call option,SEED,--seeds)
 
+.PHONY: test-grader
+test-grader: $(VENV)/.dev ## test the projects' grader on designs, bugs and mutants | PROJECT=raft
+	@$(PY) -m tests.labs.projects.matrix $(call option,PROJECT,--project)
+
 .PHONY: chaos-advice
 chaos-advice: $(VENV)/.dev ## try the reports' advice in each library and framework
 	@ADVICE_FRAMEWORKS=1 $(PY) -m pytest tests/advice

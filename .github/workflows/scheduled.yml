@@ -22,6 +22,21 @@ jobs:
       # Each run tries new seeds. The log has the command that repeats a failed one.
       - run: make soak FRESH=1
 
+  grader:
+    name: make test-grader PROJECT=${{ matrix.project }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 300
+    strategy:
+      fail-fast: false
+      matrix:
+        project: [raft, kafka-replication]
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.13"
+      - run: make test-grader PROJECT=${{ matrix.project }}
+
   live-tools:
     name: make test-live-tools
     runs-on: ubuntu-latest

@@ -22,6 +22,7 @@ from raftkafka.simulation.faults import Fault, FaultPlan, FaultSettings, draw_pl
 from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.workload.settings import WorkloadSettings
 from raftkafka.teaching.labs.contracts import PROGRESS, SAFETY
+from raftkafka.teaching.labs.projects.checker import Finding
 from raftkafka.teaching.labs.projects.explanation import explanation_lines, viewer_data
 from raftkafka.teaching.labs.projects.project import Case, Project
 from raftkafka.teaching.labs.projects.run import UNRELIABLE, ProjectRun
@@ -56,6 +57,15 @@ class _Trial:
     case: Case | shrink.Case
 
 
+@attrs.frozen(kw_only=True)
+class FirstFailure:
+    """The first run of a solution that fails."""
+
+    stage: int
+    case: str
+    finding: Finding
+
+
 def check_project(
     project: Project,
     source: str,
@@ -82,6 +92,18 @@ def check_project(
             on_progress(row)
     score = int(100 * grading.points / sum(project.stages[number - 1].points for number in graded))
     return grading.report(rows, score, only_stages=stages)
+
+
+def first_failure(project: Project, source: str, *, seeds: int = 20) -> FirstFailure | None:
+    """Plays the runs of `check_project`, the scripted ones first, until one fails. Returns None exactly if the solution scores 100."""
+    grading = _Grading(project, StudentCode(source, project.file_name), "en")
+    stages = range(1, len(project.stages) + 1)
+    trials = [_Trial(case.name, stage, 1, case) for stage in stages for case in project.stages[stage - 1].cases]
+    trials += [grading._random_trial(stage, seed) for seed in range(1, seeds + 1) for stage in stages]
+    for trial in trials:
+        if (finding := grading._run(trial).finding) is not None:
+            return FirstFailure(stage=trial.stage, case=trial.name, finding=finding)
+    return None
 
 
 class _Grading:

@@ -35,6 +35,7 @@ _MACOS_OPEN_MAX = 10_240
 _MACOS_TCP_RXT_CONNDROPTIME = 0x80
 _SYSCTL_TIMEOUT_S = 2.0
 _PR_SET_CHILD_SUBREAPER = 36
+_NO_MEMORY_LIMIT = 1 << 62
 
 
 def is_linux() -> bool:
@@ -246,6 +247,36 @@ def limit_cpu_time(seconds: int) -> None:
     for kind, wanted in ((resource.RLIMIT_CORE, 0), (resource.RLIMIT_CPU, seconds)):
         hard = resource.getrlimit(kind)[1]
         resource.setrlimit(kind, (wanted if hard == resource.RLIM_INFINITY else min(wanted, hard), hard))
+
+
+def limit_memory(size_bytes: int) -> None:
+    """Makes allocations fail once this process has this much private memory. Only Linux enforces such a limit."""
+    import resource
+
+    if is_linux():
+        hard = resource.getrlimit(resource.RLIMIT_DATA)[1]
+        resource.setrlimit(resource.RLIMIT_DATA, (size_bytes if hard == resource.RLIM_INFINITY else min(size_bytes, hard), hard))
+
+
+def container_memory_bytes(root: Path = Path("/")) -> int | None:
+    """The lowest memory limit of this process's control group and of those above it, or None if there is none. See cgroups(7)."""
+    try:
+        memberships = [line.split(":", 2) for line in (root / "proc/self/cgroup").read_text().splitlines()]
+    except (OSError, ValueError):
+        return None
+    limits = []
+    for _, controllers, group in memberships:
+        if controllers == "":
+            mount, name = root / "sys/fs/cgroup", "memory.max"
+        elif "memory" in controllers.split(","):  # version 1
+            mount, name = root / "sys/fs/cgroup/memory", "memory.limit_in_bytes"
+        else:
+            continue
+        # A container may have its own group at the top of the mount, although `group` is the path on the host.
+        for level in (Path(group.lstrip("/")), *Path(group.lstrip("/")).parents):
+            with contextlib.suppress(OSError, ValueError):  # Version 2 writes "max" for no limit.
+                limits.append(int((mount / level / name).read_text()))
+    return min((limit for limit in limits if limit < _NO_MEMORY_LIMIT), default=None)
 
 
 def usable_cpu_count() -> int:

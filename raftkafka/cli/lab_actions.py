@@ -16,12 +16,14 @@ from raftkafka.base.texts import say
 from raftkafka.cluster import commands as local_cluster
 from raftkafka.cluster.layout import LAB_SOLUTIONS_FILE, load_layout
 from raftkafka.cluster.processes import pid_of
-from raftkafka.operating_system import usable_cpu_count
+from raftkafka.operating_system import container_memory_bytes, usable_cpu_count
 from raftkafka.teaching.fault_plans import exercise_file
 from raftkafka.teaching.labs.catalog import Exercise, Lab, LabError, has_lab_line, lab_named, lab_of, load_exercises
 from raftkafka.teaching.labs.grade_files import GradeFiles, gradescope_student, write_grades
 from raftkafka.teaching.labs.gradebook import Gradebook
+from raftkafka.teaching.labs.gradescope import Autograder, write_autograder
 from raftkafka.teaching.labs.isolation import Job, grade_in_processes
+from raftkafka.teaching.labs.limits import default_jobs, default_memory_limit_mb, default_time_limit_s
 from raftkafka.teaching.labs.namesakes import Namesakes
 from raftkafka.teaching.labs.plan_authors import PlanAuthors
 from raftkafka.teaching.labs.product_use import with_product_use_flagged
@@ -31,9 +33,6 @@ from raftkafka.teaching.labs.report import UNKNOWN_CASE, Report
 from raftkafka.teaching.labs.roster import read_roster
 from raftkafka.teaching.labs.submissions import FAULT_PLAN, Submission, exercise_of, find_submissions, is_fault_plan, read_submission
 from raftkafka.trace.page import page
-
-BASE_TIME_LIMIT_S = 30
-MEMORY_LIMIT_MB = 1024
 
 
 def print_lab_notices(exercises: Iterable[Exercise]) -> None:
@@ -51,6 +50,8 @@ class LabActions:
         self._stages = sorted(set(stages))
         self._labs = load_exercises(folder)
         self._language = language
+        container_bytes = container_memory_bytes()
+        self._container_mb = None if container_bytes is None else container_bytes // 2**20
         print_lab_notices(self._labs.values())
 
     def list_labs(self) -> None:
@@ -129,10 +130,13 @@ class LabActions:
         assigned: Sequence[str],
         seeds: int,
         time_limit_s: int | None,
-        memory_limit_mb: int,
+        total_time_limit_s: int | None,
+        memory_limit_mb: int | None,
         jobs: int | None,
     ) -> None:
-        assigned = [name if name == FAULT_PLAN else lab_named(self._labs, name, self._language).name for name in dict.fromkeys(assigned)]
+        assigned = self._checked_names(assigned)
+        memory_limit_mb = memory_limit_mb or default_memory_limit_mb(container_mb=self._container_mb, jobs=jobs or 1)
+        jobs = jobs or default_jobs(container_mb=self._container_mb, memory_limit_mb=memory_limit_mb, cpu_count=usable_cpu_count())
         paths = [path.resolve() for path in (folder, roster_path, *outputs.paths) if path is not None]
         if twice := [path for path in paths if paths.count(path) > 1 and not path.is_char_device()]:
             raise LabError(self._say("same-file", file=twice[0]))
@@ -164,8 +168,10 @@ class LabActions:
             job = self._job(each.lab, each.source, Path(each.file).name, seeds=seeds)
             limit_s = time_limit_s or job.time_limit_s
             queued[each] = attrs.evolve(job, student=authors.required_name(each), time_limit_s=limit_s, memory_limit_mb=memory_limit_mb)
-        owners = list(queued)
-        with contextlib.closing(grade_in_processes(list(queued.values()), parallel=jobs or usable_cpu_count())) as finished:
+        # The files that count come first, so that the others cannot use up the total time.
+        owners = sorted(queued, key=lambda submission: submission.lab not in assigned)
+        finished = grade_in_processes([queued[submission] for submission in owners], parallel=jobs, total_s=total_time_limit_s)
+        with contextlib.closing(finished):
             for index, report in finished:
                 each = owners[index]
                 record(each, authors.reviewed(each, self._reviewed(queued[each], report), self._language))
@@ -175,6 +181,24 @@ class LabActions:
             click.echo(printable_lines(notice))
         write_grades(Gradebook(handed_in, reports, assigned, self._language), outputs)
         click.echo(self._say("graded", count=len(reports), files=", ".join(map(str, outputs.paths))))
+
+    def gradescope(self, path: Path, *, assigned: Sequence[str], seeds: int, container_mb: int, timeout_minutes: int) -> None:
+        """Writes the zip of an autograder."""
+        autograder = Autograder(
+            assigned=self._checked_names(assigned),
+            stages=self._stages,
+            seeds=seeds,
+            language=self._language,
+            labs_folder=self._folder,
+            container_mb=container_mb,
+            timeout_minutes=timeout_minutes,
+        )
+        write_autograder(path, autograder)
+        click.echo(printable_lines(self._say("autograder-written", file=path, points=100 * len(autograder.assigned))))
+
+    def _checked_names(self, names: Sequence[str]) -> list[str]:
+        """Returns the names of exercises without repetitions. Raises `LabError` for an unknown one."""
+        return [name if name == FAULT_PLAN else lab_named(self._labs, name, self._language).name for name in dict.fromkeys(names)]
 
     def _write_page(self, path: Path, job: Job, report: Report) -> None:
         """Writes the report's trace beside the student's file, and prints its address."""
@@ -238,8 +262,8 @@ class LabActions:
             seeds=seeds,
             labs_folder=None if self._folder is None else str(self._folder.absolute()),
             stages=self._stages,
-            time_limit_s=(BASE_TIME_LIMIT_S + seeds) * stage_count,
-            memory_limit_mb=MEMORY_LIMIT_MB,
+            time_limit_s=default_time_limit_s(seeds=seeds, stage_count=stage_count),
+            memory_limit_mb=default_memory_limit_mb(container_mb=self._container_mb),
         )
 
     def _files_here(self, *, only_functions: bool = False) -> list[Path]:

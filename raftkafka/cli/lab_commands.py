@@ -18,7 +18,7 @@ from raftkafka.cluster.output_files import writable_file
 if TYPE_CHECKING:
     from raftkafka.cli.lab_actions import LabActions
 
-SECTIONS = {"For students": ("list", "start", "check", "cluster"), "For lecturers": ("grade",)}
+SECTIONS = {"For students": ("list", "start", "check", "cluster"), "For lecturers": ("grade", "gradescope")}
 
 
 def _language(_context: click.Context, _parameter: click.Parameter, given: str | None) -> str:
@@ -146,9 +146,19 @@ def cluster(actions: LabActions, files: tuple[Path, ...], name: str, first_port:
 @click.option("--assigned", metavar="LAB", multiple=True, help="A lab that counts. Repeat it for each. Default: all that were handed in.")
 @seeds_option
 @stage_option
-@click.option("--time-limit", "time_limit_s", type=click.IntRange(1, 86_400), help="Seconds per file. Default: 30 + seeds, per stage.")
-@click.option("--memory-limit", "memory_limit_mb", type=click.IntRange(100), default=1024, show_default=True, help="MB for each file.")
-@click.option("--jobs", type=click.IntRange(1, 256), help="The number of files to grade at once. Default: the number of CPUs.")
+@click.option("--time-limit", "time_limit_s", type=click.IntRange(1, 86_400), help="Seconds per file. Default: 80 + seeds, per stage.")
+@click.option("--total-time-limit", "total_time_limit_s", type=click.IntRange(1), help="Seconds of real time for all files together.")
+@click.option(
+    "--memory-limit",
+    "memory_limit_mb",
+    type=click.IntRange(100, 2**30),
+    help="MB for each file. Default: 1024, or less in a small container.",
+)
+@click.option(
+    "--jobs",
+    type=click.IntRange(1, 256),
+    help="The number of files to grade at once. Default: the number of CPUs, or fewer in a small container.",
+)
 def grade(
     actions: LabActions,
     submissions: Path,
@@ -170,3 +180,41 @@ def grade(
     if students_csv is None and csv_path.suffix:  # Nothing can be written beside /dev/stdout.
         students_csv = csv_path.with_stem(f"{csv_path.stem}-by-student")
     actions.grade(submissions, outputs=GradeFiles(csv=csv_path, json=json_path, students=students_csv, gradescope=gradescope), **options)
+
+
+@lab_command("gradescope")
+@click.option("--assigned", metavar="LAB", multiple=True, required=True, help="A lab that counts. Repeat it for each.")
+@stage_option
+@seeds_option
+@click.option(
+    "--output",
+    "path",
+    type=click.Path(path_type=Path),
+    default="autograder.zip",
+    show_default=True,
+    callback=writable_file,
+    help="The zip to write.",
+)
+@click.option(
+    "--container-memory",
+    "container_mb",
+    type=click.IntRange(384, 2**30),
+    default=768,
+    show_default=True,
+    help="The MB of memory in the assignment's settings in Gradescope.",
+)
+@click.option(
+    "--timeout",
+    "timeout_minutes",
+    type=click.IntRange(2),
+    default=10,
+    show_default=True,
+    help="The autograder's timeout in those settings, in minutes.",
+)
+def gradescope(actions: LabActions, path: Path, **options: Any) -> None:
+    """Write an autograder for Gradescope.
+
+    Upload the zip on the page "Configure Autograder" of a programming assignment. It holds this version of raftkafka, your labs, and the
+    scripts that install Python and grade a submission.
+    """
+    actions.gradescope(path, **options)

@@ -115,6 +115,14 @@ def load_exercises(folder: Path | None = None) -> dict[str, Exercise]:
     return {**labs, **{name: project for name, project in PROJECTS.items() if name not in labs}}
 
 
+def lab_files(folder: Path | None) -> Iterator[tuple[str, Path]]:
+    """Yields a name such as `vote/lab.toml` and the path of each file that defines a lecturer's labs. Solutions are not among them."""
+    names = ("lab.toml", *(f"task.{language}.txt" for language in LANGUAGES))
+    for definition in sorted([*folder.glob("lab.toml"), *folder.glob("*/lab.toml")]) if folder is not None else ():
+        lab = definition.absolute().parent
+        yield from ((f"{lab.name}/{name}", lab / name) for name in names if (lab / name).exists())
+
+
 def lab_named(labs: Mapping[str, Exercise], name: str, language: str) -> Exercise:
     """Returns the lab with this name, or raises `LabError` with the names that exist."""
     if name not in labs:

@@ -83,7 +83,7 @@ def _student_row(book: Gradebook, student: Student) -> list[object]:
 
 
 def _gradescope_results(book: Gradebook) -> dict[str, Any]:
-    """Returns one test for each lab. Gradescope shows the outputs as plain text unless the file says otherwise."""
+    """Returns one test for each lab. Without `output_format`, Gradescope would read the names of the student's files as HTML."""
     student = next(iter(book.by_student))
     tests = []
     for lab in book.labs:
@@ -91,7 +91,8 @@ def _gradescope_results(book: Gradebook) -> dict[str, Any]:
         score, text = (0, say("labs.missing", book.language)) if file is None else (book.reports[file].score, book.reports[file].text)
         tests.append({"name": lab, "score": score, "max_score": 100, "status": "passed" if score == 100 else "failed", "output": text})
     problems = [each.problem for each in book.by_student[student] if each.file and each.problem]
-    return {"score": book.total(student), "output": printable_lines("\n".join([*book.notes(student), *problems])), "tests": tests}
+    output = printable_lines("\n".join([*book.notes(student), *problems]))
+    return {"score": book.total(student), "output": output, "output_format": "text", "tests": tests}
 
 
 def _write_json(path: Path, content: object) -> None:

@@ -37,7 +37,7 @@ from raftkafka.teaching.labs.report import (
     unknown_case_report,
 )
 from raftkafka.teaching.labs.small_inputs import small_calls
-from raftkafka.teaching.labs.solution import Solution, SolutionError
+from raftkafka.teaching.labs.solution import OutOfMemory, Solution, SolutionError
 
 DEFAULT_SEEDS = 20
 MAX_STUDIED_SEEDS = 3
@@ -91,6 +91,10 @@ def check(
         load = functools.partial(Solution, source, lab.functions, file_name=file_name)
         grading = _Grading(lab, load, language, on_progress)
         return grading.run(seeds) if case is None else grading.run_single(case)
+    except OutOfMemory:
+        summary = say("labs.out-of-memory", language)
+        text = f"{summary}\n\n{closing_line(language, score=0, case=case)}"
+        return Report(lab=lab.name, status="memory-limit", summary=summary, text=text, case=case)
     except SolutionError as error:
         lines = [lab.title(language), "", *problem_lines(error, language), "", closing_line(language, score=0, case=case)]
         summary = printable_lines(" ".join(error.explanation(language).split()))

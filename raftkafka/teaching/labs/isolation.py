@@ -25,16 +25,18 @@ import psutil
 from raftkafka.base.printable import printable_lines
 from raftkafka.base.program import module
 from raftkafka.base.texts import say
-from raftkafka.operating_system import limit_cpu_time
+from raftkafka.operating_system import limit_cpu_time, limit_memory
 from raftkafka.teaching.fault_plans import check_plan
 from raftkafka.teaching.labs.catalog import load_exercises
 from raftkafka.teaching.labs.grader import check
+from raftkafka.teaching.labs.limits import OVERSHOOT_MB
 from raftkafka.teaching.labs.report import Report, closing_line
 from raftkafka.teaching.labs.submissions import FAULT_PLAN
 
 POLL_S = 0.05
 WALL_CLOCK_FACTOR = 10
 """Waiting for a busy CPU does not count against the time limit, but no process may take longer than this many times the limit."""
+_OUT_OF_MEMORY_EXIT = 99
 
 
 @attrs.frozen(kw_only=True)
@@ -56,8 +58,12 @@ class Job:
     """The student whose variant a fault plan must solve. None accepts the student that the plan names."""
 
 
-def grade_in_processes(jobs: Sequence[Job], *, parallel: int) -> Generator[tuple[int, Report], None, None]:
-    """Yields the index and the report of each job as it finishes. No process outlives the iteration."""
+def grade_in_processes(jobs: Sequence[Job], *, parallel: int, total_s: int | None = None) -> Generator[tuple[int, Report], None, None]:
+    """Yields the index and the report of each job as it finishes. No process outlives the iteration.
+
+    The jobs that have not finished after `total_s` seconds of real time get the status `time-limit`.
+    """
+    started_s = time.monotonic()
     waiting = deque(enumerate(jobs))
     running: dict[int, _Worker] = {}
     try:
@@ -71,6 +77,10 @@ def grade_in_processes(jobs: Sequence[Job], *, parallel: int) -> Generator[tuple
                 if report is not None:
                     running.pop(index).close()
                     yield index, report
+            if total_s is not None and time.monotonic() - started_s > total_s:
+                for index in (*running, *(index for index, _ in waiting)):
+                    yield index, _stopped(jobs[index], "time-limit", say("labs.total-time-limit", jobs[index].language, seconds=total_s))
+                return
     finally:
         for worker in running.values():
             worker.close()
@@ -98,8 +108,8 @@ class _Worker:
         with contextlib.suppress(OSError, ValueError, TypeError):
             return Report(**json.loads((self._folder / "report.json").read_text()))
         if has_exited:
-            is_out_of_time = self._process.returncode == -signal.SIGXCPU
-            return self._unfinished("time-limit" if is_out_of_time else "crashed")
+            limits = {-signal.SIGXCPU: "time-limit", _OUT_OF_MEMORY_EXIT: "memory-limit"}
+            return self._unfinished(limits.get(self._process.returncode, "crashed"))
         try:
             process = psutil.Process(self._process.pid)
             cpu_s, resident_bytes, status = sum(process.cpu_times()[:2]), process.memory_info().rss, process.status()
@@ -122,9 +132,12 @@ class _Worker:
     def _unfinished(self, status: str) -> Report:
         job = self._job
         text = say(f"labs.{status}", job.language, seconds=job.time_limit_s, megabytes=job.memory_limit_mb, code=self._process.returncode)
-        return Report(
-            lab=job.lab, status=status, summary=text, text=f"{text}\n\n{closing_line(job.language, score=0, case=job.case)}", case=job.case
-        )
+        return _stopped(job, status, text)
+
+
+def _stopped(job: Job, status: str, reason: str) -> Report:
+    text = f"{reason}\n\n{closing_line(job.language, score=0, case=job.case)}"
+    return Report(lab=job.lab, status=status, summary=reason, text=text, case=job.case)
 
 
 def _work(folder: Path) -> None:
@@ -132,6 +145,7 @@ def _work(folder: Path) -> None:
     limit_cpu_time(job.time_limit_s + 1)  # This ends the process even if its parent has been killed.
     labs = load_exercises(None if job.labs_folder is None else Path(job.labs_folder))
     os.chdir(folder)
+    limit_memory((job.memory_limit_mb + OVERSHOOT_MB) * 2**20)  # One statement can fill a small container between two measurements.
     if job.lab == FAULT_PLAN:
         report = _check_fault_plan(job)
     else:
@@ -156,4 +170,7 @@ def _check_fault_plan(job: Job) -> Report:
 
 
 if __name__ == "__main__":
-    _work(Path(sys.argv[1]))
+    try:
+        _work(Path(sys.argv[1]))
+    except MemoryError:  # The student's code has left none for the grader.
+        os._exit(_OUT_OF_MEMORY_EXIT)

@@ -46,6 +46,10 @@ class UsageError(BaseException):
     """The student's code has called the grader's interface incorrectly. Its argument is a phrase. `except Exception` must not hide it."""
 
 
+class OutOfMemory(BaseException):
+    """The student's code could not get more memory. This ends the whole check, so the simulator must not catch it as an `Exception`."""
+
+
 class _OutOfSteps(BaseException):
     """Stops the student's code. It is not an `Exception`, so that `except Exception` does not catch it."""
 
@@ -78,6 +82,8 @@ class StudentCode:
             return action()
         except KeyboardInterrupt:
             raise
+        except MemoryError:
+            raise OutOfMemory from None
         except BaseException as error:
             raise self._described(error) from None
 

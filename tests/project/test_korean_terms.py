@@ -127,7 +127,7 @@ def _file_texts(path: Path) -> Iterator[Text]:
 
 
 @pytest.mark.slow
-def test_every_korean_text_uses_the_words_of_the_table():
+def test_every_korean_text_uses_the_words_of_the_table() -> None:
     texts = list(all_texts())
     assert len(texts) > 1000
     mistakes = [mistake for text in texts for mistake in mistakes_in(text)]
@@ -144,7 +144,7 @@ def test_every_korean_text_uses_the_words_of_the_table():
         ("", "일시\n중지됩니다", "일시 정지"),
     ],
 )
-def test_a_rejected_word_is_found(english, korean, wanted):
+def test_a_rejected_word_is_found(english: str, korean: str, wanted: str) -> None:
     (mistake,) = mistakes_in(Text(place="here", english=english, korean=korean))
     assert f"write {wanted} " in mistake
 
@@ -158,5 +158,5 @@ def test_a_rejected_word_is_found(english, korean, wanted):
         ("", "복사본"),
     ],
 )
-def test_code_and_other_meanings_are_accepted(english, korean):
+def test_code_and_other_meanings_are_accepted(english: str, korean: str) -> None:
     assert not list(mistakes_in(Text(place="here", english=english, korean=korean)))

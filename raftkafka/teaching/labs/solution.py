@@ -60,7 +60,8 @@ class StudentCode:
     def __init__(self, source: str, file_name: str) -> None:
         self._file_name = file_name
         self._lines = source.split("\n")
-        self._steps = 0
+        self.steps = 0
+        """The function calls and loop iterations of the latest call into the student's code."""
         try:
             self._code = compile(_with_step_counter(ast.parse(source, file_name)), file_name, "exec", dont_inherit=True)
         except (SyntaxError, ValueError, RecursionError, MemoryError) as error:
@@ -76,8 +77,8 @@ class StudentCode:
 
     def guarded(self, action: Callable[[], Any]) -> Any:
         """Calls into the student's code, and turns whatever goes wrong there into a `SolutionError`."""
-        self._steps = 0
         ON_CALL.get()()
+        self.steps = 0
         try:
             return action()
         except KeyboardInterrupt:
@@ -92,8 +93,8 @@ class StudentCode:
         return self._calls(reversed(list(traceback.walk_stack(sys._getframe()))))
 
     def _count_step(self) -> bool:
-        self._steps += 1
-        if self._steps > MAX_STEPS_PER_CALL:
+        self.steps += 1
+        if self.steps > MAX_STEPS_PER_CALL:
             raise _OutOfSteps
         return True
 

@@ -4,11 +4,11 @@ Read the modules in this order:
 
 1. `interface`: the messages and the disk that the student's class sees. `process` runs that class on a machine of the simulator.
 2. `run`: one simulated run. `checker` is the base class of the checks that watch it.
-3. `project`: a project is a handout and three stages, each with scripted cases and random runs.
-4. `raft/` and `kafka/`: the two projects. Each has its handout, its checker and its cases.
-5. `grader`: the score and the shrinking. `recorder` and `explanation` describe a run.
-6. `steps`: what each call of the student's code has read (`reads`) and changed (`attributes`, `value_text`). `causes` selects the steps
-   that explain a failure.
+3. `project`: a project is a handout and three stages, each with scripted cases, random runs and a search.
+4. `search/`: the search for a schedule in which the student's nodes make a mistake.
+5. `raft/` and `kafka/`: the two projects. Each has its handout, its checker, its cases and its moves for the search.
+6. `trials`: the three kinds of run, their names and their shrinking. `grader`: the score.
+7. `recorder` and `explanation` describe a failing run.
 
 The messages are in `base/texts/projects.toml`.
 """

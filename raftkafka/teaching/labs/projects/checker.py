@@ -3,13 +3,14 @@
 A checker sees only messages, disks and responses, so it does not depend on the design of the student's class. It reports two things:
 
 - A *mistake* is a step of one node that the protocol forbids. It names the cause, and it fails the run even if no harm follows.
+  A step that lacks its justification, such as a commit that no response supports, is a mistake too.
 - *Damage* is what a user of the cluster would notice, such as a lost write. It ends the run.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, ClassVar, Protocol
+from typing import Any, ClassVar, NamedTuple, Protocol
 
 import attrs
 
@@ -29,6 +30,14 @@ class Finding:
     node: int | None
     place: str = ""
     """The student's line that was running."""
+
+
+class Standing(NamedTuple):
+    """A node's place in the protocol. `epoch` is its term or its leader epoch, and `committed` counts the entries that it has committed."""
+
+    epoch: int
+    is_leader: bool
+    committed: int
 
 
 class Reporter(Protocol):
@@ -74,6 +83,10 @@ class Checker:
     def received(self, node: Node, message: Message) -> None:
         """The node is about to handle a message or a request."""
 
+    def sender_state(self, node: Node, message: Message) -> object:
+        """Returns what a node knows as it sends a message. It has the attribute `epoch`, and `sender_state_of` returns it on arrival."""
+        raise NotImplementedError
+
     def sent(self, node: Node, target: Host, message: Message) -> None: ...
 
     def responded(self, node: Node, request: Message, fields: Mapping[str, Any]) -> None: ...
@@ -86,6 +99,10 @@ class Checker:
     def cause_of_storm(self) -> tuple[int, str] | None:
         """Returns a node and a text that explain why the nodes exchange messages without end, if their disks show that."""
         return None
+
+    def standing_of(self, node: Node) -> Standing:
+        """Returns what the search observes of a node after each of its steps."""
+        raise NotImplementedError
 
     def state_of(self, node: Node) -> ReplicaState:
         """Returns the state of a node for the viewer."""

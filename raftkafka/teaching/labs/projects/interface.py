@@ -38,6 +38,9 @@ def short(value: object) -> str:
 class Message:
     """A message or a client's request. Its fields are attributes."""
 
+    _sender_state: Any = None
+    """What the sender knew, for the checker. The copy that the student's code gets does not have it."""
+
     def __init__(self, kind: str, sender: Host, fields: Mapping[str, Any], number: int = 0) -> None:
         self.__dict__.update(fields)
         self.type = kind
@@ -61,6 +64,15 @@ def fields_of(message: Message) -> Mapping[str, Any]:
     return message._fields
 
 
+def sender_state_of(message: Message) -> Any:
+    """Returns what the checker attached to a message when a node sent it."""
+    return message._sender_state
+
+
+def attach_sender_state(message: Message, state: object) -> None:
+    message._sender_state = state
+
+
 def fields_text(message: Message) -> str:
     return ", ".join(f"{name}={short(value)}" for name, value in message._fields.items())
 
@@ -74,6 +86,8 @@ def copied(value: Any) -> Any:
     if type(value) in _SCALARS or type(value) is Message:
         return value
     if isinstance(value, tuple | frozenset):
+        if _SCALARS.issuperset(map(type, value)):
+            return value
         items = [each if type(each) in _SCALARS else copied(each) for each in value]
         return value if all(map(lambda one, other: one is other, items, value)) else tuple(items)
     if isinstance(value, list):
@@ -111,4 +125,6 @@ class Disk:
 
 
 def values_of(disk: Disk) -> dict[str, Any]:
-    return {name: value for name, value in vars(disk).items() if name != "sync"}
+    values = vars(disk).copy()
+    values.pop("sync", None)
+    return values

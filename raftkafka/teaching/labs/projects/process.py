@@ -20,6 +20,7 @@ from raftkafka.teaching.labs.projects.interface import (
     Disk,
     Host,
     Message,
+    attach_sender_state,
     copied,
     copy_of,
     require_entries,
@@ -35,6 +36,16 @@ LONG_TIMER_MS, POSTPONED_MS = 100, 1_500
 """While a scripted case favours one node, each long timer of the others fires once this much later. Short timers may drive other work."""
 
 
+class Watcher(Protocol):
+    """Observes a run without changing it."""
+
+    def sent(self, message: Message) -> None:
+        """A host has sent a message."""
+
+    def stepped(self, node: Node) -> None:
+        """A call of the student's code has returned."""
+
+
 class Surroundings(Protocol):
     """The parts of `run.ProjectRun` that a process uses."""
 
@@ -43,6 +54,7 @@ class Surroundings(Protocol):
     nodes: dict[int, Node]
     checker: Checker
     recorder: Recorder | None
+    watcher: Watcher | None
     is_over: bool
     is_checking_disk: bool
     running: int
@@ -50,6 +62,8 @@ class Surroundings(Protocol):
     to_controller: Callable[[Message], None] | None
 
     def count_step(self, node: int) -> None: ...
+
+    def count_work(self, *, entries: int = 0, iterations: int = 0) -> None: ...
 
     def fail(self, node: int, error: SolutionError) -> None: ...
 
@@ -160,11 +174,14 @@ class Process:
             action = run.recorder.stepping(self._node, action)
         try:
             run.code.guarded(action)
+            run.count_work(iterations=run.code.steps)
             run.code.guarded(self._show_disk)
         except SolutionError as error:
             run.fail(self._node.id, error)
         if run.recorder is not None:
             run.recorder.stepped(self._node, self._solution)
+        if run.watcher is not None:
+            run.watcher.stepped(self._node)
 
     def _show_disk(self) -> None:
         """Shows the checker how the student's code has changed the disk."""
@@ -206,6 +223,8 @@ class Process:
         message = Message(type, self._node.id, copied(fields))
         self._show_disk()
         run.count_step(self._node.id)
+        run.count_work(entries=sum([len(value) for value in fields.values() if isinstance(value, list)]))
+        attach_sender_state(message, run.checker.sender_state(self._node, message))
         run.send(to, message)
         run.checker.sent(self._node, to, message)
 

@@ -1,4 +1,4 @@
-"""What a project consists of: a handout, a starter class, a checker, and stages of scripted cases and random runs."""
+"""What a project consists of: a handout, a starter class, a checker, and stages of scripted cases, random runs and a search."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from raftkafka.base.texts import say
 from raftkafka.simulation.faults import FaultPlan
 from raftkafka.teaching.labs.projects.checker import Checker
 from raftkafka.teaching.labs.projects.run import ProjectRun
+from raftkafka.teaching.labs.projects.search.player import Player
 
 
 @attrs.frozen
@@ -30,6 +31,9 @@ class Stage:
     points: int
     cases: Sequence[Case]
     fault_kinds: tuple[str, ...]
+    search_steps_per_seed: int
+    """The budget of the search is this many steps for each random run, so that `--seeds` makes both shorter or longer."""
+    has_writes: bool = True
 
 
 @attrs.frozen(kw_only=True)
@@ -43,6 +47,8 @@ class Project:
     node_counts: Sequence[int]
     random_run: Callable[[ProjectRun, FaultPlan, int, int], None]
     """Drives a run with a plan, for a duration in ms, and with a number of requests per second."""
+    player: type[Player]
+    """Plays the schedules of the search."""
 
     @property
     def file_name(self) -> str:

@@ -93,11 +93,19 @@ class Recorder:
     def sent(self, target: Host, message: Message) -> Callable[[], None]:
         """Records a message, and returns the function to call when it arrives."""
         source = name_of(message.sender)
-        if self.step_log.transmission_of(target, message) is None:  # The node does not send the copies that the network makes.
-            transmission = self.step_log.sent(target, message, self._world.now_us)
-            self._add(source, phrase("projects.sends", message=transmission.text, host=transmission.receiver))
+        transmission = self.step_log.sent(target, message, self._world.now_us)
+        self._add(source, phrase("projects.sends", message=transmission.text, host=transmission.receiver))
         row = self._buffer.message(self._world.now_us, source, name_of(target), summary_of(message, self._checker.SUBJECT))
         return lambda: self._buffer.arrived(row, self._world.now_us)
+
+    def copied(self, target: Host, message: Message) -> Callable[[], None]:
+        """Records that the network delivers a message that was sent earlier, and returns the function to call when it arrives."""
+        summary = summary_of(message, self._checker.SUBJECT)
+        row = self._buffer.message(self._world.now_us, name_of(message.sender), name_of(target), summary)
+        return lambda: self._buffer.arrived(row, self._world.now_us)
+
+    def network_changed(self, text: str) -> None:
+        self._add("", text, Category.FAULT, notable=True)
 
     def responded(self, node: int, request: Message, fields: Mapping[str, Any]) -> None:
         response, now_us = Message(f"{request.type}Response", node, fields), self._world.now_us

@@ -22,7 +22,7 @@ from raftkafka.teaching.labs.contracts import PROGRESS, SAFETY
 from raftkafka.teaching.labs.projects.checker import Checker, Finding
 from raftkafka.teaching.labs.projects.interface import CLIENT, CONTROLLER, Host, Message, name_of
 from raftkafka.teaching.labs.projects.node import Node
-from raftkafka.teaching.labs.projects.process import Process, deliver
+from raftkafka.teaching.labs.projects.process import Process, Watcher, deliver
 from raftkafka.teaching.labs.projects.recorder import OUTPUT, Recorder
 from raftkafka.teaching.labs.solution import SolutionError, StudentCode, UsageError
 
@@ -32,6 +32,9 @@ UNRELIABLE = "heavy-tails"
 LOSS_SHARE = DUPLICATE_SHARE = 0.1
 MAX_STEPS = 40_000
 """The limit on the calls and messages of one run. The reference solutions need less than a tenth of it."""
+ENTRIES_PER_STEP = 10
+ITERATIONS_PER_STEP = 100
+"""This many entries in a message, or calls and loop iterations of the student's code, take about as long as one step."""
 AFTERMATH_MS = 2_000
 """How long a run continues after a mistake, to show the damage."""
 
@@ -82,6 +85,12 @@ class ProjectRun:
         """The only node whose long timers fire on time, if any. A case uses this to choose the next candidate."""
         self.to_controller: Callable[[Message], None] | None = None
         self.responses: dict[Message, Mapping[str, Any]] = {}
+        self.watcher: Watcher | None = None
+        """The search, if it drives this run."""
+        self.extra_patience_ms = 0
+        """What the drivers add to the handout's time limits."""
+        self.cost = 0
+        """The steps so far. Long messages and long loops count as several, so that a budget of steps also limits the time."""
         self._rng = self.world.rng("messages")
         self._held: list[tuple[Host, Message, Callable[[], None]]] = []
         self._active_faults: list[tuple[Fault, Callable[[], None]]] = []
@@ -109,15 +118,26 @@ class ProjectRun:
         return self.first_mistake or self.first_damage
 
     @property
+    def finding_keys(self) -> list[str]:
+        """The keys of the mistake and of the damage. A shrunken run must have the same."""
+        return [finding.key for finding in (self.first_mistake, self.first_damage) if finding is not None]
+
+    @property
     def is_healthy(self) -> bool:
         """Whether no fault that a case has injected is active."""
         return not self._active_faults
 
     # For the nodes' processes and the checker
 
+    def count_work(self, *, entries: int = 0, iterations: int = 0) -> None:
+        self.cost += entries // ENTRIES_PER_STEP + iterations // ITERATIONS_PER_STEP
+
     def count_step(self, node: int) -> None:
         self._steps += 1
+        self.cost += 1
         if self._steps > MAX_STEPS:
+            if self.watcher is not None:
+                self.is_over = True  # The search makes long logs, for which a correct but wasteful design may need any number of steps.
             node, text = self.checker.cause_of_storm() or (node, phrase("projects.too-many-steps", steps=f"{MAX_STEPS:,}"))
             self._end(node, "too-many-steps", PROGRESS, text)
             if self.code.running_line():
@@ -141,6 +161,8 @@ class ProjectRun:
 
     def send(self, target: Host, message: Message) -> None:
         """Sends a message, unless the case's rule or an unreliable network decides otherwise."""
+        if self.watcher is not None:
+            self.watcher.sent(message)
         delays_ms = self.rule(target, message)
         if self._unreliable and message.sender != CLIENT:
             chance = self._rng.random()
@@ -151,8 +173,8 @@ class ProjectRun:
         if delays_ms is None:
             self._held.append((target, message, self._transmission(target, message)))
             return
-        if not delays_ms:
-            self._transmission(target, message)
+        if not delays_ms and self.recorder is not None:
+            self.recorder.sent(target, message)
         for delay_ms in delays_ms:
             transmit = self._transmission(target, message)
             if delay_ms:
@@ -206,6 +228,16 @@ class ProjectRun:
             else:
                 self._held.append((target, message, transmit))
 
+    def deliver_copy(self, target: int, message: Message) -> None:
+        """Transmits a message that was sent earlier, as a network does that delays and duplicates."""
+        arrived = None if self.recorder is None else self.recorder.copied(target, message)
+        self._transmitter(target, message, arrived)()
+
+    def note_network(self, key: str, /, **values: object) -> None:
+        """Records a change of the network that is none of the simulator's faults."""
+        if self.recorder is not None:
+            self.recorder.network_changed(phrase(f"projects.{key}", **values))
+
     def inject(self, kind: str, node: int, peer: int | None = None, amount: int = 0) -> Fault:
         """Starts one of the simulator's faults. It lasts until `end` or `heal`."""
         at_ms, peer_name = self.world.now_us // US_PER_MS, name_of(peer or "")
@@ -225,6 +257,7 @@ class ProjectRun:
         self.rule = _deliver_all
         self.end(*(fault for fault, _ in self._active_faults))
         self.release()
+        self.world.network.holds.release_all()
         self.favour(None)
 
     @contextlib.contextmanager
@@ -240,7 +273,9 @@ class ProjectRun:
     def _transmission(self, target: Host, message: Message) -> Callable[[], None]:
         """Records a message as sent, and returns the action that puts it on the network."""
         arrived = None if self.recorder is None else self.recorder.sent(target, message)
+        return self._transmitter(target, message, arrived)
 
+    def _transmitter(self, target: Host, message: Message, arrived: Callable[[], None] | None) -> Callable[[], None]:
         def arrive() -> None:
             if target == CONTROLLER:
                 assert self.to_controller is not None
@@ -254,7 +289,7 @@ class ProjectRun:
 
         network = self.world.network
         path = name_of(message.sender), name_of(target)
-        return partial(network.send_datagram, *path, arrive, in_order=self.checker.KEEPS_ORDER, message_type=type(message).__name__)
+        return partial(network.send_datagram, *path, arrive, in_order=self.checker.KEEPS_ORDER, message_type=message.type)
 
     def _fault_changed(self, fault: Fault, phase: str) -> None:
         if (fault.kind, fault.node) == (UNRELIABLE, ALL):

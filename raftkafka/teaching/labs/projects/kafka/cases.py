@@ -8,11 +8,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from raftkafka.teaching.labs.projects.interface import CLIENT, CONTROLLER, Host, Message, short
+from raftkafka.teaching.labs.projects.interface import CLIENT, CONTROLLER, Host, Message, sender_state_of, short
 from raftkafka.teaching.labs.projects.kafka.checker import KafkaChecker
-from raftkafka.teaching.labs.projects.kafka.driver import KafkaDriver, random_run
+from raftkafka.teaching.labs.projects.kafka.driver import RETRY_MS, KafkaDriver, random_run
+from raftkafka.teaching.labs.projects.kafka.moves import KafkaPlayer
 from raftkafka.teaching.labs.projects.project import Case, Project, Stage
 from raftkafka.teaching.labs.projects.run import DELIVER, DROP, HOLD, ProjectRun, Rule
+
+LATEST_REMOVAL_MS = 1_500
+"""A follower lags after 500 ms, and a leader may check that only once in a while."""
 
 
 def _started(run: ProjectRun) -> KafkaDriver:
@@ -33,13 +37,33 @@ def _only_between(*brokers: int) -> Rule:
     return rule
 
 
+def _no_news_of_commit(run: ProjectRun, follower: int) -> Rule:
+    """Returns a rule that drops the messages from n1 to a follower once n1 knows that the next record is committed."""
+    end_offset = len(run.nodes[follower].log)
+
+    def rule(target: Host, message: Message) -> Sequence[int]:
+        is_news = (message.sender, target) == (1, follower) and sender_state_of(message).high_watermark > end_offset
+        return DROP if is_news else DELIVER
+
+    return rule
+
+
 # Fetching, the high watermark and acks=all
 
 
 def healthy_partition(run: ProjectRun) -> None:
     kafka = _started(run)
     kafka.commit(10)
-    kafka.produce(broker=2)
+    on_follower = [*kafka.produce(broker=2), kafka.consume(broker=2)]
+    log_end_offset = len(run.nodes[1].log)
+    beyond_watermark = [kafka.consume(offset=log_end_offset), kafka.consume(offset=log_end_offset + 2)]
+    run.wait(RETRY_MS)
+    for request in on_follower:
+        if run.responses.get(request, {}).get("error") != "NOT_LEADER_OR_FOLLOWER":
+            run.stalled(2, "follower-does-not-reject", request=repr(request), response=kafka.response_text(request))
+    for request in beyond_watermark:
+        if not run.succeeded(request):
+            run.stalled(1, "no-empty-response", offset=request.offset, response=kafka.response_text(request))
     kafka.finish()
 
 
@@ -83,6 +107,10 @@ def idle_partition(run: ProjectRun) -> None:
 def follower_leaves_and_returns(run: ProjectRun) -> None:
     kafka = _started(run)
     run.inject("isolate", 3)
+    kafka.produce()
+    if not run.wait_until(lambda: 3 not in kafka.controller.isr, LATEST_REMOVAL_MS):
+        kafka.await_isr([1, 2])
+        run.stalled(1, "removed-too-late", follower="n3", ms=LATEST_REMOVAL_MS)
     kafka.commit(2)
     kafka.commit(3)
     kafka.finish()
@@ -231,8 +259,8 @@ def new_leader_lags(run: ProjectRun) -> None:
     kafka.commit()
     kafka.await_logs(run.nodes)
     isolation = run.inject("isolate", 3)
-    kafka.await_isr([1, 2])
-    run.rule = lambda target, message: DROP if (message.sender, target) == (1, 2) and len(run.nodes[2].log) > 1 else DELIVER
+    # The next record also makes n3 lag. A leader may keep a silent follower in the ISR for as long as it has every record.
+    run.rule = _no_news_of_commit(run, 2)
     kafka.commit()
     run.inject("kill", 1)
     run.rule = lambda target, message: DROP if (message.sender, target) == (2, 3) else DELIVER
@@ -250,9 +278,11 @@ KAFKA_REPLICATION = Project(
     checker=KafkaChecker,
     node_counts=(3,),
     random_run=random_run,
+    player=KafkaPlayer,
     stages=(
         Stage(
             points=30,
+            search_steps_per_seed=1_500,
             fault_kinds=_NETWORK_FAULTS,
             cases=(
                 Case("healthy-partition", healthy_partition),
@@ -263,6 +293,7 @@ KAFKA_REPLICATION = Project(
         ),
         Stage(
             points=35,
+            search_steps_per_seed=7_000,
             fault_kinds=_NETWORK_FAULTS,
             cases=(
                 Case("idle-partition", idle_partition),
@@ -275,6 +306,7 @@ KAFKA_REPLICATION = Project(
         ),
         Stage(
             points=35,
+            search_steps_per_seed=10_000,
             fault_kinds=("kill", "power-off", "pause", "isolate", "cut-one-way", "slow-network"),
             cases=(
                 Case("leader-crashes", leader_crashes),

@@ -1,22 +1,28 @@
 """Checks a student's Kafka replicas by their messages, disks and responses.
 
 The central rule is that a broker treats a record as committed only while every replica that the controller could elect has it. A broker
-does so when it advances its high watermark, acknowledges the record, or gives it to a consumer.
+does so when it advances its high watermark, acknowledges the record, or gives it to a consumer. It must also know that from the messages
+that it has received, which `evidence` works out.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import Any, ClassVar
 
 from raftkafka.base.texts import phrase
-from raftkafka.teaching.labs.projects.checker import Checker, Reporter, common_length, epoch_starts
-from raftkafka.teaching.labs.projects.interface import CONTROLLER, Entry, Host, Message, name_of, short
+from raftkafka.simulation.events import US_PER_MS
+from raftkafka.teaching.labs.projects.checker import Checker, Reporter, Standing, common_length, epoch_starts
+from raftkafka.teaching.labs.projects.interface import CLIENT, CONTROLLER, Entry, Host, Message, fields_of, name_of, sender_state_of, short
 from raftkafka.teaching.labs.projects.kafka.controller import MIN_INSYNC_REPLICAS, Controller
+from raftkafka.teaching.labs.projects.kafka.evidence import Leadership, ReplicationEvidence, SenderState
 from raftkafka.teaching.labs.projects.node import Node
 from raftkafka.teaching.labs.solution import UsageError
 from raftkafka.trace.replica_states import PartitionDetails, ReplicaState
+
+EARLIEST_REMOVAL_MS = 400
+"""replica.lag.time.max.ms is 500. A leader that counts ticks of 100 ms can be one tick early."""
 
 
 class KafkaChecker(Checker):
@@ -38,8 +44,7 @@ class KafkaChecker(Checker):
         self.committed: list[Entry] = []
         self.last_sent: dict[tuple[int, str], Message] = {}
         """The last message of each type that each broker has sent."""
-        self._proposals: dict[int, list[list[int]]] = defaultdict(list)
-        """The ISRs that the leader has proposed, by partition epoch."""
+        self.evidence = ReplicationEvidence(nodes)
         self._origins: dict[str | None, tuple[int, list[Entry]]] = {}
         """The offset at which a leader appended each value, and that leader's log."""
         self._holders: dict[str | None, set[int]] = defaultdict(set)
@@ -52,6 +57,7 @@ class KafkaChecker(Checker):
         lost = [offset for offset, value in self._acknowledged.items() if not _has_value(log, offset, value)]
         if is_unclean:
             self.committed = self.committed[: common_length(self.committed, log)]
+            self.evidence.records_lost(len(self.committed))
             self._unclean_epoch = self.controller.leader_epoch
             self._acknowledged = {offset: value for offset, value in self._acknowledged.items() if offset not in lost}
         elif lost:
@@ -70,6 +76,18 @@ class KafkaChecker(Checker):
     def received(self, node: Node, message: Message) -> None:
         if message.sender == CONTROLLER:
             self.controller.known[node.id] = message
+            self._learn_metadata(node, message)
+        elif message.sender != CLIENT:
+            self._credit(node, message)
+        self._review(node)
+
+    def sender_state(self, node: Node, message: Message) -> SenderState:
+        self._review(node)
+        epoch = self.standing_of(node).epoch
+        stated_epoch = fields_of(message).get("leader_epoch")
+        if type(stated_epoch) is int:
+            epoch = min(epoch, stated_epoch)  # The message may have waited in a queue since an earlier epoch.
+        return SenderState(epoch, node.log, self.evidence.high_watermark[node.id])
 
     def sent(self, node: Node, target: Host, message: Message) -> None:
         self.last_sent[node.id, message.type] = message
@@ -77,24 +95,16 @@ class KafkaChecker(Checker):
             return
         if target != CONTROLLER or not all(isinstance(each, int) and each in self.nodes for each in message.isr):
             raise UsageError(phrase("projects.bad-alter-partition"))
-        controller = self.controller
-        if (node.id, message.leader_epoch, message.partition_epoch) == (
-            controller.leader,
-            controller.leader_epoch,
-            controller.partition_epoch,
-        ):
-            self._proposals[message.partition_epoch].append(list(message.isr))
-            for joining in sorted(set(message.isr) - set(controller.isr)):
-                if (has := common_length(self.nodes[joining].log, self.committed)) < len(self.committed):
-                    key = "joins-before-epoch-start" if has >= node.stored["high_watermark"] else "joins-too-early"
-                    self.report.mistake(node.id, key, follower=name_of(joining), has=has, committed=len(self.committed))
+        self._check_proposal(node, message)
 
     def responded(self, node: Node, request: Message, fields: Mapping[str, Any]) -> None:
         if "error" in fields or self._is_excused(node):
             return
         if request.type == "Consume":
             end = request.offset + len(fields["values"])
-            if list(fields["values"]) != [value for _, value in node.log[request.offset : end]]:
+            if self._own_metadata(node) is None and node.handling is request:
+                self.report.mistake(node.id, "consume-on-follower")
+            elif list(fields["values"]) != [value for _, value in node.log[request.offset : end]]:
                 self.report.mistake(node.id, "wrong-values", offset=request.offset, values=short(fields["values"]))
             elif fields["values"]:
                 self._commit(node, end, phrase("projects.gives-to-consumer", offset=end - 1))
@@ -111,7 +121,9 @@ class KafkaChecker(Checker):
 
     def disk_changed(self, node: Node, before: Mapping[str, Any]) -> None:
         kept, watermark = common_length(before["log"], node.log), node.stored["high_watermark"]
-        if kept < common_length(before["log"], self.committed) and node.id in self.controller.isr:
+        if before["log"] != node.log:
+            self._check_epoch_of_change(node)
+        if kept < common_length(before["log"], self.committed) and node.id in self._electable():
             self.report.mistake(node.id, "truncated-committed", offset=kept, entry=short(before["log"][kept]))
         for offset in range(kept, len(node.log)):
             self._check_append(node, offset)
@@ -119,6 +131,8 @@ class KafkaChecker(Checker):
             self.report.mistake(node.id, "watermark-beyond-log", watermark=watermark, end=len(node.log))
         elif watermark > before["high_watermark"] and not self._is_excused(node):
             self._commit(node, watermark, phrase("projects.advances-watermark", watermark=watermark))
+        elif watermark < before["high_watermark"] and self._own_metadata(node) is not None:
+            self.report.mistake(node.id, "watermark-fell", before=before["high_watermark"], watermark=watermark)
 
     def cause_of_storm(self) -> tuple[int, str] | None:
         leader = self.nodes.get(self.controller.leader or 0)
@@ -127,6 +141,12 @@ class KafkaChecker(Checker):
                 values = {"node": name_of(node.id), "offset": at, "entry": short(node.log[at]), "leader": name_of(leader.id)}
                 return node.id, phrase("projects.not-truncated", **values)
         return None
+
+    def standing_of(self, node: Node) -> Standing:
+        known = self.controller.known.get(node.id)
+        if known is None:
+            return Standing(-1, False, node.stored["high_watermark"])
+        return Standing(known.leader_epoch, known.leader == node.id, node.stored["high_watermark"])
 
     def state_of(self, node: Node) -> ReplicaState:
         known = self.controller.known.get(node.id) or self.controller.metadata()
@@ -138,10 +158,91 @@ class KafkaChecker(Checker):
             log_end_offset=len(node.log),
             high_watermark=node.stored["high_watermark"],
             isr=tuple(known.isr) if leads else (),
-            proposed_isr=tuple(next(reversed(self._proposals[known.partition_epoch]), ())) if leads else (),
+            proposed_isr=tuple(next(reversed(self.evidence.proposals[known.partition_epoch]), ())) if leads else (),
             epochs=epoch_starts(node.log),
             details=PartitionDetails(assigned=tuple(self.nodes), min_isr=MIN_INSYNC_REPLICAS),
         )
+
+    # What a broker knows
+
+    def _own_metadata(self, node: Node) -> Message | None:
+        """Returns the latest LeaderAndIsr of a broker if it names that broker as the leader."""
+        known = self.controller.known.get(node.id)
+        return known if known is not None and known.leader == node.id else None
+
+    def _learn_metadata(self, node: Node, metadata: Message) -> None:
+        if metadata.leader != node.id:
+            return
+        caught_up_us = dict.fromkeys(self.nodes, self.controller.now_us)
+        started = Leadership(start_offset=len(node.log), caught_up_us=caught_up_us)
+        leadership = self.evidence.leaderships.setdefault(metadata.leader_epoch, started)
+        leadership.leaving.intersection_update(metadata.isr)
+
+    def _credit(self, node: Node, message: Message) -> None:
+        """Records what a broker can conclude from a message of another one."""
+        state: SenderState = sender_state_of(message)
+        sender = int(message.sender)
+        self.evidence.received(node.id, node.log, sender, state)
+        metadata = self._own_metadata(node)
+        is_current_fetch = metadata is not None and message.type == "Fetch" and state.epoch == metadata.leader_epoch
+        if is_current_fetch and message.fetch_offset == len(node.log) and state.log == node.log:
+            self.evidence.leaderships[state.epoch].caught_up_us[sender] = self.controller.now_us
+
+    def _review(self, node: Node) -> None:
+        """Updates the high watermark that a leader can justify."""
+        metadata = self._own_metadata(node)
+        if metadata is not None:
+            self.evidence.review(metadata, len(node.log))
+
+    # The ISR
+
+    def _electable(self) -> list[int]:
+        """Returns the brokers that the controller can elect now, or after a proposal that may be on its way."""
+        return self.evidence.possible_isr(self.controller.isr, self.controller.partition_epoch)
+
+    def _check_proposal(self, node: Node, proposal: Message) -> None:
+        controller = self.controller
+        claimed = node.id, proposal.leader_epoch, proposal.partition_epoch
+        is_current = claimed == (controller.leader, controller.leader_epoch, controller.partition_epoch)
+        metadata = self._own_metadata(node)
+        seems_current = metadata is not None and claimed == (node.id, metadata.leader_epoch, metadata.partition_epoch)
+        if is_current:
+            for joining in sorted(set(proposal.isr) - set(controller.isr)):
+                if (has := common_length(self.nodes[joining].log, self.committed)) < len(self.committed):
+                    key = "joins-before-epoch-start" if has >= node.stored["high_watermark"] else "joins-too-early"
+                    self.report.mistake(node.id, key, follower=name_of(joining), has=has, committed=len(self.committed))
+        if metadata is not None and seems_current:
+            self._check_reasons_for_proposal(node, metadata, proposal.isr)
+        if is_current or seems_current:
+            self.evidence.proposed(proposal.partition_epoch, sorted(proposal.isr))
+
+    def _check_reasons_for_proposal(self, node: Node, metadata: Message, isr: list[int]) -> None:
+        """Checks that the fetches of this leader epoch support each change that a leader proposes."""
+        leadership = self.evidence.leaderships[metadata.leader_epoch]
+        required = max(node.stored["high_watermark"], leadership.start_offset)
+        for joining in sorted(set(isr) - set(metadata.isr)):
+            fetched = self.evidence.fetched(metadata, joining)
+            if fetched < required:
+                values = {"watermark": node.stored["high_watermark"], "start": leadership.start_offset, "epoch": metadata.leader_epoch}
+                self.report.mistake(node.id, "join-not-supported", follower=name_of(joining), fetched=fetched, **values)
+        for leaving in sorted(set(metadata.isr) - set(isr) - leadership.leaving - {node.id}):
+            leadership.leaving.add(leaving)
+            lag_ms = (self.controller.now_us - leadership.caught_up_us[leaving]) // US_PER_MS
+            if lag_ms < EARLIEST_REMOVAL_MS:
+                self.report.mistake(node.id, "removed-too-early", follower=name_of(leaving), ms=lag_ms)
+
+    # The log and the high watermark
+
+    def _check_epoch_of_change(self, node: Node) -> None:
+        """Checks that a follower changes its log only for a message of its own leader epoch."""
+        message = node.handling
+        if message is None or message.sender in (CLIENT, CONTROLLER) or self._own_metadata(node) is not None:
+            return
+        sent_in = sender_state_of(message).epoch
+        current = self.standing_of(node).epoch
+        if sent_in != current:
+            values = {"type": message.type, "sender": name_of(message.sender), "epoch": sent_in, "current": current}
+            self.report.mistake(node.id, "acted-on-other-epoch", **values)
 
     def _check_append(self, node: Node, offset: int) -> None:
         (epoch, value), known = node.log[offset], self.controller.known.get(node.id)
@@ -166,24 +267,46 @@ class KafkaChecker(Checker):
 
     def _commit(self, node: Node, end: int, action: str) -> None:
         """Checks a broker's claim that its log is committed up to an offset."""
-        prefix, controller = node.log[:end], self.controller
-        if self.committed[:end] == prefix:
-            return
-        proposals = self._proposals[controller.partition_epoch]
-        lacking = [each for each in sorted({*controller.isr, *_members(proposals)}) if self.nodes[each].log[:end] != prefix]
+        prefix = node.log[:end]
+        lacking = []
+        if self.committed[:end] != prefix:
+            lacking = [broker for broker in self._electable() if self.nodes[broker].log[:end] != prefix]
+            if not lacking:
+                self.committed = prefix
         if not lacking:
-            self.committed = prefix
+            self._check_reason_for_commit(node, end, action)
             return
-        known, follower = controller.known.get(node.id), lacking[0]
+        known, follower = self.controller.known.get(node.id), lacking[0]
         if known is None or known.leader != node.id:
             key = "commit-on-non-leader"
         elif follower not in known.isr:
             key = "commit-without-joining"
-        elif any(follower not in each for each in self._proposals[known.partition_epoch]):
+        elif any(follower not in each for each in self.evidence.proposals[known.partition_epoch]):
             key = "commit-without-leaving"
         else:
             key = "commit-without-isr" if len(self.nodes[follower].log) < end else "commit-with-diverged"
         self.report.mistake(node.id, key, action=action, follower=name_of(follower), has=common_length(self.nodes[follower].log, prefix))
+
+    def _check_reason_for_commit(self, node: Node, end: int, action: str) -> None:
+        """Checks that a broker knows what happens to be true: that its log is committed up to an offset."""
+        self._review(node)
+        if end <= self.evidence.high_watermark[node.id]:
+            return
+        metadata = self._own_metadata(node)
+        if metadata is None:
+            self.report.mistake(node.id, "watermark-not-announced", action=action, watermark=self.evidence.high_watermark[node.id])
+            return
+        members = self.evidence.possible_isr(metadata.isr, metadata.partition_epoch)
+        follower = min((member for member in members if member != node.id), key=lambda member: self.evidence.fetched(metadata, member))
+        proposals = self.evidence.proposals[metadata.partition_epoch]
+        if follower not in metadata.isr:
+            key = "commit-without-joining"
+        elif any(follower not in proposal for proposal in proposals):
+            key = "commit-before-removal"
+        else:
+            key = "watermark-not-supported"
+        fetched = self.evidence.fetched(metadata, follower)
+        self.report.mistake(node.id, key, action=action, follower=name_of(follower), has=fetched, epoch=metadata.leader_epoch)
 
     def _is_excused(self, node: Node) -> bool:
         known = self.controller.known.get(node.id)
@@ -192,7 +315,3 @@ class KafkaChecker(Checker):
 
 def _has_value(log: list[Entry], offset: int, value: str) -> bool:
     return 0 <= offset < len(log) and log[offset][1] == value
-
-
-def _members(proposals: Iterable[list[int]]) -> list[int]:
-    return [member for isr in proposals for member in isr]

@@ -32,6 +32,10 @@ class Controller:
         run.to_controller = self._alter_partition
         run.world.heap.schedule_after(POLL_MS * US_PER_MS, self._poll)
 
+    @property
+    def now_us(self) -> int:
+        return self._run.world.now_us
+
     def metadata(self) -> Message:
         fields = {"leader": self.leader, "leader_epoch": self.leader_epoch, "isr": list(self.isr), "partition_epoch": self.partition_epoch}
         return Message("LeaderAndIsr", CONTROLLER, fields)

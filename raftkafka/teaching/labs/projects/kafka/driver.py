@@ -47,9 +47,10 @@ class KafkaDriver:
     def commit(self, count: int = 1) -> None:
         """Produces until the leader has acknowledged a group of records."""
         run, first = self.run, len(self._produced)
+        retry_ms = self._patience_ms * RETRY_MS // PATIENCE_MS
         for _ in range(PATIENCE_MS // RETRY_MS):
             requests = self.produce(count)
-            if run.wait_until(lambda: all(map(run.succeeded, requests)), RETRY_MS):  # noqa: B023
+            if run.wait_until(lambda: all(map(run.succeeded, requests)), retry_ms):  # noqa: B023
                 return
         if run.is_healthy:
             self._require_replicas(self._produced[first][1])
@@ -64,7 +65,7 @@ class KafkaDriver:
     def await_logs(self, followers: Collection[int]) -> None:
         """Waits until these brokers have the leader's log."""
         nodes = self.run.nodes
-        if not self.run.wait_until(lambda: all(nodes[each].log == nodes[self.leader].log for each in followers), PATIENCE_MS):
+        if not self.run.wait_until(lambda: all(nodes[each].log == nodes[self.leader].log for each in followers), self._patience_ms):
             self._not_replicated(next(each for each in followers if nodes[each].log != nodes[self.leader].log))
 
     def await_watermarks(self) -> None:
@@ -99,12 +100,20 @@ class KafkaDriver:
             request = self.consume(offset=position)
             run.wait_until(lambda: request in run.responses, RETRY_MS)  # noqa: B023
             if not run.succeeded(request) or not run.responses[request]["values"]:
-                run.stalled(self.leader, "nothing-consumed", offset=position, response=self._response_text(request))
+                run.stalled(self.leader, "nothing-consumed", offset=position, response=self.response_text(request))
             position += len(run.responses[request]["values"])
         if self.checker.stage < LEADER_CHANGE_STAGE:
             for broker, request in self._produced:
                 if request not in run.responses:
                     run.stalled(broker, "no-response", value=request.value)
+
+    def response_text(self, request: Message) -> str:
+        """Returns the response to a request, for a report."""
+        return short(dict(self.run.responses[request])) if request in self.run.responses else phrase("projects.nothing")
+
+    @property
+    def _patience_ms(self) -> int:
+        return PATIENCE_MS + self.run.extra_patience_ms
 
     def _require_replicas(self, request: Message) -> None:
         """Fails the run if a follower lacks a record that the leader appended seconds ago."""
@@ -120,7 +129,7 @@ class KafkaDriver:
             self.await_isr(sorted({*controller.isr, *(each.id for each in run.nodes.values() if each.is_running)}))
         values = [value for _, value in leader.log]
         if request.value not in values:
-            run.stalled(leader.id, "record-not-appended", value=request.value, response=self._response_text(request))
+            run.stalled(leader.id, "record-not-appended", value=request.value, response=self.response_text(request))
         end = values.index(request.value) + 1
         for follower in controller.isr:
             if common_length(run.nodes[follower].log, leader.log) < end:
@@ -129,7 +138,7 @@ class KafkaDriver:
                 self._isr_not_changed(follower)
         if leader.stored["high_watermark"] < end:
             run.stalled(leader.id, "watermark-stuck", watermark=leader.stored["high_watermark"], end=end)
-        run.stalled(leader.id, "record-not-acknowledged", value=request.value, response=self._response_text(request))
+        run.stalled(leader.id, "record-not-acknowledged", value=request.value, response=self.response_text(request))
 
     def _not_replicated(self, follower: int) -> NoReturn:
         log, leader_log = self.run.nodes[follower].log, self.run.nodes[self.leader].log
@@ -150,9 +159,6 @@ class KafkaDriver:
             last=repr(last) if last else phrase("projects.nothing"),
             metadata=repr(self.controller.metadata()),
         )
-
-    def _response_text(self, request: Message) -> str:
-        return short(dict(self.run.responses[request])) if request in self.run.responses else phrase("projects.nothing")
 
 
 def random_run(run: ProjectRun, plan: FaultPlan, duration_ms: int, requests_per_second: int) -> None:

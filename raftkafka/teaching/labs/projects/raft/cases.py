@@ -12,6 +12,7 @@ from pathlib import Path
 from raftkafka.teaching.labs.projects.project import Case, Project, Stage
 from raftkafka.teaching.labs.projects.raft.checker import RaftChecker
 from raftkafka.teaching.labs.projects.raft.driver import RaftDriver, random_run
+from raftkafka.teaching.labs.projects.raft.moves import RaftPlayer
 from raftkafka.teaching.labs.projects.run import DELIVER, DROP, HOLD, ProjectRun, Rule, deliver_copies, deliver_late
 
 
@@ -296,9 +297,12 @@ RAFT = Project(
     checker=RaftChecker,
     node_counts=(3, 5),
     random_run=random_run,
+    player=RaftPlayer,
     stages=(
         Stage(
             points=30,
+            search_steps_per_seed=3_000,
+            has_writes=False,
             fault_kinds=_NETWORK_FAULTS,
             cases=(
                 Case("first-election", first_election),
@@ -313,6 +317,7 @@ RAFT = Project(
         ),
         Stage(
             points=45,
+            search_steps_per_seed=10_000,
             fault_kinds=_NETWORK_FAULTS,
             cases=(
                 Case("many-commands", many_commands),
@@ -326,6 +331,7 @@ RAFT = Project(
         ),
         Stage(
             points=25,
+            search_steps_per_seed=7_000,
             fault_kinds=("power-off", "power-off", "power-off", "isolate", "cut", "slow-network"),
             cases=(
                 Case("all-lose-power", all_lose_power),

@@ -1,7 +1,8 @@
 """Checks a student's Raft nodes against the rules of the paper, by their messages, disks and responses.
 
 The checker works out for itself who was elected and which entries are committed, and compares each step of a node with that. It accepts
-what the paper and Ongaro's dissertation allow beyond figure 2, such as no-op entries, a pre-vote, and a leader that syncs late.
+what the paper and Ongaro's dissertation allow beyond figure 2, such as no-op entries, a pre-vote, and a leader that syncs late. It also
+accepts a node that queues its messages until its next sync, because the network could have delayed them in the same way.
 """
 
 from __future__ import annotations
@@ -11,12 +12,14 @@ from collections.abc import Mapping
 from typing import Any, ClassVar
 
 from raftkafka.base.texts import phrase
-from raftkafka.teaching.labs.projects.checker import Checker, Reporter, common_length, epoch_starts
-from raftkafka.teaching.labs.projects.interface import CLIENT, Entry, Host, Message, name_of, require_entries, short
+from raftkafka.teaching.labs.projects.checker import Checker, Reporter, Standing, common_length, epoch_starts
+from raftkafka.teaching.labs.projects.interface import CLIENT, Entry, Host, Message, name_of, require_entries, sender_state_of, short
 from raftkafka.teaching.labs.projects.node import Node
+from raftkafka.teaching.labs.projects.raft.evidence import CommitEvidence, SenderState
 from raftkafka.teaching.labs.solution import UsageError
 from raftkafka.trace.replica_states import QUORUM, RaftDetails, ReplicaState
 
+PAPER_TYPES = frozenset({"RequestVote", "RequestVoteResponse", "AppendEntries", "AppendEntriesResponse"})
 CRASH_STAGE = 3
 """Before this stage no node crashes, so whatever is written counts as synced."""
 
@@ -55,6 +58,11 @@ class RaftChecker(Checker):
         self.last_append: dict[int, Message] = {}
         self.committed: list[Entry] = []
         self.applied_index = dict.fromkeys(nodes, 0)
+        self._evidence = CommitEvidence(nodes)
+        self._candidate_logs: dict[tuple[int, int], list[Entry]] = {}
+        """The log with which a node voted for itself, by node and term."""
+        self._unanswered: dict[tuple[int, Host], int] = defaultdict(int)
+        """How many acceptable AppendEntries a node has not answered with success yet, by node and leader."""
         self._votes_given: dict[tuple[int, int], int] = {}
         self._eligible: dict[tuple[int, int, int], bool] = {}
         """Whether a candidate's log was up to date when its request arrived, by voter, candidate and term."""
@@ -74,6 +82,8 @@ class RaftChecker(Checker):
     def started(self, node: Node, *, lost_power: bool) -> None:
         self.leading.pop(node.id, None)
         self.applied_index[node.id] = 0
+        if lost_power:
+            self._evidence.lost_power(node.id)
         # A candidate may ask for votes before it has synced its own. That vote is void if a crash loses it.
         for voter, term in [key for key, candidate in self._votes_given.items() if key[0] == candidate == node.id]:
             if not _has_voted(node.stored, term, voter) and self.leaders.get(term) != voter:
@@ -81,8 +91,10 @@ class RaftChecker(Checker):
 
     def received(self, node: Node, message: Message) -> None:
         self._log_before, self._term_before = node.log, node.stored["current_term"]
-        if message.type == "RequestVote":
-            is_eligible = (message.last_log_term, message.last_log_index) >= _last_of(node.log)
+        if message.sender != CLIENT:
+            self._credit(node, message)
+        if message.type == "RequestVote" and message.term >= self._term_before:
+            is_eligible = (message.last_log_term, message.last_log_index) >= last_entry_of(node.log)
             key = (node.id, message.candidate_id, message.term)
             self._eligible[key] = is_eligible or self._eligible.get(key, False)
         elif message.type == "RequestVoteResponse" and message.vote_granted:
@@ -90,8 +102,12 @@ class RaftChecker(Checker):
         elif message.type == "AppendEntries":
             self.last_append[node.id] = message
 
+    def sender_state(self, node: Node, message: Message) -> SenderState:
+        term = message.term if message.type in PAPER_TYPES else node.stored["current_term"]
+        return SenderState(term, self._evidence.durable_logs[node.id], self._evidence.commit_index[node.id])
+
     def sent(self, node: Node, target: Host, message: Message) -> None:
-        if message.type in ("RequestVote", "AppendEntries") and message.term != node.stored["current_term"]:
+        if message.type in ("RequestVote", "AppendEntries") and not self._may_use_term(node, message):
             self.report.mistake(node.id, "wrong-term", type=message.type, term=message.term, current=node.stored["current_term"])
         if message.type == "RequestVote":
             self._check_candidate(node, message)
@@ -138,9 +154,19 @@ class RaftChecker(Checker):
             self.report.mistake(node.id, "disk-reset")
         elif term < before["current_term"]:
             self.report.mistake(node.id, "term-decreased", before=before["current_term"], term=term)
+        if node.stored["voted_for"] == node.id and (before["current_term"], before["voted_for"]) != (term, node.id):
+            self._candidate_logs[node.id, term] = node.log
         if before["log"] != node.log:
             self._check_log_change(node, before["log"], kept)
-        self._advance_commit(node)
+        if before is not node.stored:
+            self._evidence.stored(node.id, term, node.log)
+        if kept < len(node.log):
+            self._evidence.follower_heard(node.id, term, verified=len(node.log))
+        if self._durable(node) is node.stored:
+            self._advance_commit(node)
+
+    def standing_of(self, node: Node) -> Standing:
+        return Standing(node.stored["current_term"], node.id in self.leading, self.applied_index[node.id])
 
     def state_of(self, node: Node) -> ReplicaState:
         term = node.stored["current_term"]
@@ -159,16 +185,25 @@ class RaftChecker(Checker):
 
     # Elections
 
+    def _may_use_term(self, node: Node, request: Message) -> bool:
+        """Returns whether a request has the node's term, or could have waited in a queue since the node was a candidate or a leader."""
+        if request.term >= node.stored["current_term"]:
+            return bool(request.term == node.stored["current_term"])
+        if request.type == "RequestVote":
+            return (node.id, request.term) in self._candidate_logs
+        return self._is_elected(node, request.term)
+
     def _check_candidate(self, node: Node, request: Message) -> None:
         if request.candidate_id != node.id:
             raise UsageError(phrase("projects.not-own-id", field="candidate_id"))
         if node.id not in self.candidates[request.term]:
             self.candidates[request.term].add(node.id)
             self.report.milestone(node.id, "is-candidate", term=request.term)
-        last_term, last_index = _last_of(node.log)
-        if (request.last_log_term, request.last_log_index) != (last_term, last_index):
+        last_term, last_index = last_entry_of(node.log)
+        candidate_log = self._candidate_logs.get((node.id, request.term), node.log)
+        if (request.last_log_term, request.last_log_index) not in ((last_term, last_index), last_entry_of(candidate_log)):
             self.report.mistake(node.id, "wrong-last-entry", index=last_index, term=last_term)
-        if node.stored["voted_for"] != node.id:
+        if not _has_voted(node.stored, request.term, node.id):
             self.report.mistake(node.id, "vote-not-stored", candidate=name_of(node.id), term=request.term, stored=node.stored["voted_for"])
         self._count_vote(node, node.id, request.term)
 
@@ -177,7 +212,7 @@ class RaftChecker(Checker):
         is_eligible, request = self._eligible.get((node.id, candidate, term)), node.handling
         if request is not None and request.type == "RequestVote" and request.term > node.stored["current_term"]:
             self.report.mistake(node.id, "term-not-updated", type=request.type, term=request.term, current=node.stored["current_term"])
-        elif is_eligible is None or (request is not None and request.type == "RequestVote" and request.term < self._term_before):
+        elif is_eligible is None:
             self.report.mistake(node.id, "vote-for-old-term", candidate=name_of(candidate), term=node.stored["current_term"])
         elif not is_eligible:
             self.report.mistake(node.id, "vote-for-stale-log", **values)
@@ -196,9 +231,12 @@ class RaftChecker(Checker):
         return node.id in self.candidates[term] and len({node.id, *self.votes_received[node.id, term]}) >= self.majority
 
     def _check_leader(self, node: Node, term: int) -> None:
-        if self.leading.get(node.id) == term:
+        is_current = term >= node.stored["current_term"]
+        if self.leading.get(node.id) == term or (not is_current and self.leaders.get(term) == node.id):
             return
-        self.leading[node.id] = term
+        log = self._log_in_term(node, term)
+        if is_current:
+            self.leading[node.id] = term
         self.report.milestone(node.id, "is-leader", term=term)
         voters = sorted({node.id, *self.votes_received[node.id, term]})
         if node.id not in self.candidates[term]:
@@ -209,26 +247,40 @@ class RaftChecker(Checker):
             self.report.mistake(node.id, "vote-not-synced", candidate=name_of(node.id), term=term)
         if self.leaders.setdefault(term, node.id) != node.id:
             self.report.damage("two-leaders", term=term, one=name_of(self.leaders[term]), other=name_of(node.id))
-        self._leader_logs[term] = node.log
+        self._leader_logs[term] = log
+        commands = {command for _, command in log}
         for index, (command, since_term) in self._acknowledged.items():
-            if term > since_term and not any(each == command for _, each in node.log):
+            if term > since_term and command not in commands:
                 self.report.damage("write-lost", command=command, index=index, leader=name_of(node.id), term=term)
 
     # Log replication
 
     def _check_append_request(self, node: Node, request: Message) -> None:
         previous, entries = request.prev_log_index, list(request.entries)
-        if not 0 <= previous <= len(node.log) or request.prev_log_term != _term_at(node.log, previous):
+        log = self._log_in_term(node, request.term)
+        if not _has_previous_entry(log, request):
             self.report.mistake(node.id, "wrong-previous-entry", index=previous, term=request.prev_log_term)
-        elif node.log[previous : previous + len(entries)] != entries:
+        elif log[previous : previous + len(entries)] != entries:
             self.report.mistake(node.id, "wrong-entries", previous=previous, first=previous + 1, entries=short(entries))
         elif request.leader_commit > 0:
-            self._check_commit(node, request.leader_commit, node.log)
+            self._check_commit(node, request.leader_commit, log)
+
+    def _log_in_term(self, node: Node, term: int) -> list[Entry]:
+        """Returns a node's log, or the last one that it had in an earlier term."""
+        if term >= node.stored["current_term"]:
+            return node.log
+        return self._evidence.stored_logs[node.id].get(term, node.log)
 
     def _check_success(self, node: Node, target: Host) -> None:
         """Checks a successful response that a node sends at once. A later one may belong to any request, so commits check that."""
         request = node.handling
+        unanswered = self._unanswered[node.id, target]
+        self._unanswered[node.id, target] = max(0, unanswered - 1)
         if request is None or request.type != "AppendEntries" or request.sender != target:
+            return
+        is_acceptable = request.term >= self._term_before and _has_previous_entry(self._log_before, request)
+        may_answer_earlier_request = unanswered > (1 if is_acceptable else 0)
+        if may_answer_earlier_request:
             return
         previous, entries, term = request.prev_log_index, list(request.entries), node.stored["current_term"]
         if request.term < self._term_before:
@@ -243,11 +295,9 @@ class RaftChecker(Checker):
 
     def _check_previous_entry(self, node: Node) -> None:
         """Checks that the AppendEntries on which a node acts has passed the consistency check."""
-        request, log = node.handling, self._log_before
-        if request is not None and request.type == "AppendEntries":
-            previous = request.prev_log_index
-            if previous > len(log) or _term_at(log, previous) != request.prev_log_term:
-                self.report.mistake(node.id, "accepted-mismatch", index=previous, term=request.prev_log_term)
+        request = node.handling
+        if request is not None and request.type == "AppendEntries" and not _has_previous_entry(self._log_before, request):
+            self.report.mistake(node.id, "accepted-mismatch", index=request.prev_log_index, term=request.prev_log_term)
 
     def _check_log_change(self, node: Node, before: list[Entry], kept: int) -> None:
         term, request = node.stored["current_term"], node.handling
@@ -255,7 +305,9 @@ class RaftChecker(Checker):
             key = "accepted-old-leader" if request.term < term else "term-not-updated"
             self.report.mistake(node.id, key, type=request.type, term=request.term, current=term)
         leader_log = self._leader_logs.get(term, [])
-        if kept < len(before) and (leader_log[: kept + 1] == before[: kept + 1] or self.committed[: kept + 1] == before[: kept + 1]):
+        # A leader that has been replaced may overwrite, on a node that the commit did not count, what a later leader has committed.
+        protected = [leader_log, self.committed] if term >= max(self.leaders, default=0) else [leader_log]
+        if kept < len(before) and any(log[: kept + 1] == before[: kept + 1] for log in protected):
             self.report.mistake(node.id, "deleted-matching-entry", index=kept + 1, entry=short(before[kept]))
         if self._is_elected(node, term) and all(entry_term == term for entry_term, _ in node.log[kept:]):
             self._leader_logs[term] = node.log
@@ -271,25 +323,51 @@ class RaftChecker(Checker):
             elif position and origin[position - 1] != node.log[position - 1]:
                 self.report.mistake(node.id, "conflict-kept", index=position, entry=short(node.log[position - 1]))
 
+    # Commits
+
+    def _credit(self, node: Node, message: Message) -> None:
+        """Records what a node can conclude from a message of another one."""
+        state: SenderState = sender_state_of(message)
+        evidence = self._evidence
+        term = node.stored["current_term"]
+        if self.leaders.get(term) == node.id:
+            evidence.leader_heard(node.id, term, node.log, node.id, evidence.durable_logs[node.id])
+            evidence.leader_heard(node.id, term, node.log, int(message.sender), state.durable_logs)
+        if message.type == "AppendEntries" and message.term >= term and _has_previous_entry(node.log, message):
+            self._unanswered[node.id, message.sender] += 1
+            last_new_index = message.prev_log_index + len(message.entries)
+            evidence.follower_heard(node.id, message.term, announced=state.commit_index, verified=last_new_index)
+        elif message.type not in PAPER_TYPES:
+            # The checker cannot read a type of the student's own, which may both announce a commit and prove that the logs match.
+            evidence.justify(node.id, state.commit_index)
+        elif state.commit_index > evidence.commit_index[node.id]:
+            evidence.follower_heard(node.id, term, announced=state.commit_index)
+
     def _advance_commit(self, node: Node) -> None:
         """An entry is committed once a majority has stored it, or a later one, during the term of that entry, or all nodes have it."""
-        durable = self._durable(node)
-        term, log = durable["current_term"], durable["log"]
-        if log and log[-1][0] == term:
-            accepted = self._accepted[term]
-            accepted[node.id] = max(len(log), accepted.get(node.id, 0))
-            index = sorted(accepted.values())[-self.majority] if len(accepted) >= self.majority else 0
-            if index > len(self.committed):
-                self.committed = self._leader_logs.get(term, log)[:index]
-        logs = [self._durable(each)["log"] for each in self.nodes.values()]
+        for term in self._evidence.synced(node.id):
+            durable_logs = self._evidence.durable_logs[node.id]
+            log = durable_logs[term]
+            if self._is_elected(node, term):
+                self._evidence.leader_heard(node.id, term, log, node.id, durable_logs)
+            if log and log[-1][0] == term:
+                accepted = self._accepted[term]
+                accepted[node.id] = max(len(log), accepted.get(node.id, 0))
+                index = sorted(accepted.values())[-self.majority] if len(accepted) >= self.majority else 0
+                if index > len(self.committed):
+                    self.committed = self._leader_logs.get(term, log)[:index]
+        logs = [self._durable(other)["log"] for other in self.nodes.values()]
         if min(map(len, logs)) > len(self.committed):
-            self.committed = max(self.committed, log[: min(common_length(log, each) for each in logs)], key=len)
+            on_all_nodes = min(common_length(node.log, log) for log in logs)
+            self.committed = max(self.committed, node.log[:on_all_nodes], key=len)
 
     def _check_commit(self, node: Node, index: int, log: list[Entry]) -> None:
         """Checks a node's claim that a log is committed up to an index."""
-        if index <= len(log) and self.committed[index - 1 : index] == log[index - 1 : index]:
-            return
         term = node.stored["current_term"]
+        if index <= len(log) and self.committed[index - 1 : index] == log[index - 1 : index]:
+            if index > self._evidence.commit_index[node.id]:
+                self._report_guessed_commit(node, index, log[index - 1])
+            return
         self._check_previous_entry(node)
         if index > len(log):
             self.report.mistake(node.id, "commit-beyond-log", index=index, last=len(log))
@@ -307,6 +385,22 @@ class RaftChecker(Checker):
             key = "commit-of-old-term" if entry[0] < term else "commit-on-minority"
         self.report.mistake(node.id, key, index=index, entry=short(entry), term=term, holders=_names(holders), unsynced=_names(unsynced))
 
+    def _report_guessed_commit(self, node: Node, index: int, entry: Entry) -> None:
+        """Reports that a node has committed an entry without a reason, although the entry happens to be committed."""
+        term = node.stored["current_term"]
+        values = {"index": index, "entry": short(entry), "term": term}
+        supporters = self._evidence.supporters(term, index)
+        if not self._is_elected(node, term):
+            self._check_previous_entry(node)
+            verified = self._evidence.verified(node.id, term)
+            key = "commit-not-verified" if verified < index else "commit-not-announced"
+            self.report.mistake(node.id, key, **values, verified=verified)
+        elif entry[0] < term and len(supporters) >= self.majority:
+            self.report.mistake(node.id, "commit-of-old-term", **values)
+        else:
+            known = _names(supporters) or phrase("projects.nothing")
+            self.report.mistake(node.id, "commit-not-supported", **values, supporters=known, majority=self.majority)
+
     def _durable(self, node: Node) -> Mapping[str, Any]:
         return node.synced if self.requires_sync else node.stored
 
@@ -320,7 +414,14 @@ def _term_at(log: list[Entry], index: int) -> int:
     return log[index - 1][0] if index > 0 else 0
 
 
-def _last_of(log: list[Entry]) -> tuple[int, int]:
+def _has_previous_entry(log: list[Entry], request: Message) -> bool:
+    """Returns whether a log passes the consistency check of an AppendEntries."""
+    previous = request.prev_log_index
+    return bool(0 <= previous <= len(log) and _term_at(log, previous) == request.prev_log_term)
+
+
+def last_entry_of(log: list[Entry]) -> tuple[int, int]:
+    """Returns the term and the index of the last entry. The log with the greater pair is more up to date."""
     return _term_at(log, len(log)), len(log)
 
 

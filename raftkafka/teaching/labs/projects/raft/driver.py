@@ -21,11 +21,11 @@ SPLIT_VOTE_TERMS = 5
 class RaftDriver:
     """Starts the nodes of a run, and drives them."""
 
-    def __init__(self, run: ProjectRun) -> None:
+    def __init__(self, run: ProjectRun, rule: Rule = lambda target, message: DELIVER) -> None:
         assert isinstance(run.checker, RaftChecker)
         self.run = run
         self.checker = run.checker
-        self.rule: Rule = lambda target, message: DELIVER
+        self.rule = rule
         self._commands = 0
         run.rule = self._fate
         run.world.start()
@@ -57,7 +57,8 @@ class RaftDriver:
         for attempt in range(1, 6):
             leader = self.await_leader(among)
             term, requests = self.checker.leading[leader], self.write(leader, count)
-            run.wait_until(lambda: all(map(run.succeeded, requests)) or self.checker.leading.get(leader) != term, attempt * 2 * RETRY_MS)  # noqa: B023
+            timeout_ms = attempt * 2 * RETRY_MS + run.extra_patience_ms // 3
+            run.wait_until(lambda: all(map(run.succeeded, requests)) or self.checker.leading.get(leader) != term, timeout_ms)  # noqa: B023
             if all(map(run.succeeded, requests)):
                 return
         self._no_commit(leader, next(each for each in requests if not run.succeeded(each)))
@@ -66,7 +67,8 @@ class RaftDriver:
         """Waits until these nodes have applied every committed command."""
         checker = self.checker
         index = max((position + 1 for position, (_, command) in enumerate(checker.committed) if command is not None), default=0)
-        if self.run.wait_until(lambda: all(checker.applied_index[each] >= index for each in nodes), PATIENCE_MS):
+        timeout_ms = PATIENCE_MS + self.run.extra_patience_ms
+        if self.run.wait_until(lambda: all(checker.applied_index[each] >= index for each in nodes), timeout_ms):
             return
         node = next(each for each in nodes if checker.applied_index[each] < index)
         self._require_log(node, index)

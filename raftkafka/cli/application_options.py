@@ -47,8 +47,7 @@ _OPTIONS = (
         "--run",
         "application",
         metavar="COMMAND",
-        help="Run this shell command under faults instead of the built-in clients, and check it by what the brokers observe. "
-        "It gets the brokers' addresses in KAFKA_BOOTSTRAP_SERVERS.",
+        help="The shell command that starts your application. It gets the brokers' addresses in KAFKA_BOOTSTRAP_SERVERS.",
     ),
     click.option(
         "--config",
@@ -61,46 +60,60 @@ _OPTIONS = (
     *INPUT_OPTIONS,
     *OUTPUT_OPTIONS,
     *instance_options.OPTIONS,
-    click.option("--topics", metavar="TOPIC", multiple=True, help="With --run: create this topic first. Repeat the option for more."),
+    click.option(
+        "--topics", metavar="TOPIC", multiple=True, help="Create this topic before the application starts. Repeat the option for more."
+    ),
     click.option(
         "--verify",
         metavar="COMMAND",
-        help="With --run: run this check on the healed cluster. It must exit with 0. RAFTKAFKA_ACCEPTED names a file with the inputs.",
+        help="Run this check on the healed cluster. It must exit with 0. RAFTKAFKA_ACCEPTED names a file with the inputs.",
     ),
     click.option("--verify-while-running", is_flag=True, help="Run the --verify command before the application is stopped."),
-    click.option("--fail-on", type=click.Choice(["error", "warning"]), default="error", help="With --run: the findings that fail the run."),
+    click.option(
+        "--fail-on",
+        type=click.Choice(["error", "warning"]),
+        default="error",
+        show_default=True,
+        help="The least severe kind of finding that fails the run.",
+    ),
     click.option(
         "--allow",
         metavar="FINDING[:CLIENT]",
         multiple=True,
-        help="With --run: do not fail for this finding, of all clients or of one client id. Repeat the option for more.",
+        help="Accept this finding, for all clients or for one client id. Repeat the option for more.",
     ),
     click.option(
         "--start-timeout",
         type=click.FloatRange(1, 3_600),
         metavar="SECONDS",
-        help="With --run: the longest wait for the application's first request. Default: 120.",
+        help="The longest wait for the application's first request. Default: 120.",
     ),
     click.option(
         "--outage",
         type=click.FloatRange(0, 3_600),
         metavar="SECONDS",
-        help="With --run: how long the default faults reject the writes to a topic before a crash. 0 omits that. "
+        help="How long the default faults reject the writes to a topic before a crash. 0 omits this fault. "
         "Default: 15, 35, 65 or 130, depending on the seed.",
     ),
     click.option(
         "--catch-up",
         type=click.FloatRange(1, 3_600),
         metavar="SECONDS",
-        help="With --run: the longest wait for the application after the last fault. "
+        help="The longest wait for the application after the last fault. "
         "Default: until it has made no progress for 60 s, or for longer if it was measured to be slow.",
     ),
     click.option(
-        "--seeds", type=click.IntRange(1, 1_000), default=1, metavar="COUNT", help="With --run: run this many seeds from --seed on."
+        "--seeds",
+        type=click.IntRange(1, 1_000),
+        default=1,
+        metavar="COUNT",
+        help="Repeat the run with this many seeds, starting at --seed.",
     ),
-    click.option("--advertise", metavar="HOST", help="With --run: the address at which an application in a container reaches the brokers."),
+    click.option("--advertise", metavar="HOST", help="The address at which an application in a container reaches the brokers."),
     click.option(
-        "--port", type=click.IntRange(1, 65_499), help="With --run: the first of the application's ports, one for each node and instance."
+        "--port",
+        type=click.IntRange(1, 65_499),
+        help="The first of the ports on which the brokers listen for the application. Each instance gets one port on each node.",
     ),
 )
 

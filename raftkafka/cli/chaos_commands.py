@@ -14,7 +14,9 @@ from click.core import ParameterSource
 from raftkafka.base.advice import own_name
 from raftkafka.cli.application_options import application_options, check_application_options
 from raftkafka.cli.application_runs import run_application_tests
+from raftkafka.cli.chaos_sections import SECTIONS
 from raftkafka.cli.fault_options import MAX_CHAOS_NODES, fault_list, fixed_plan, overlap_option, scenario_option, with_plan_lines
+from raftkafka.cli.help_sections import SectionedCommand
 from raftkafka.cli.setting_options import like_kafka_option, set_option
 from raftkafka.cluster.output_files import writable_folder
 from raftkafka.cluster.repeated_options import comma_joined
@@ -33,12 +35,13 @@ def _positive_seconds(_context: click.Context, _parameter: click.Parameter, seco
     return seconds
 
 
-@click.command("chaos")
+@click.command("chaos", cls=SectionedCommand, sections=SECTIONS)
 @application_options
 @click.option(
     "--time",
     "time_s",
     type=click.FloatRange(min=1),
+    metavar="SECONDS",
     help="The duration in seconds. Default: 120, 30 with --run, or the length of --plan.",
 )
 @click.option(
@@ -53,9 +56,10 @@ def _positive_seconds(_context: click.Context, _parameter: click.Parameter, seco
 @click.option(
     "--steady-rate",
     type=click.FloatRange(1, 10_000),
-    help="Send this many records a second from pipelined producers to all three kinds of group, on default settings.",
+    help="Send this many records per second in total, and read them with a classic group, a consumer group and a share group. "
+    "Brokers and clients keep their default timeouts.",
 )
-@click.option("--system", default="raftkafka", show_default=True, help="raftkafka, or kafka for Apache Kafka.")
+@click.option("--system", default="raftkafka", show_default=True, help="The brokers to test: raftkafka, or kafka for Apache Kafka.")
 @click.option("--break", "broken_rules", multiple=True, callback=comma_joined, help="Comma-separated safety rules to disable in the nodes.")
 @like_kafka_option
 @set_option
@@ -69,7 +73,7 @@ def _positive_seconds(_context: click.Context, _parameter: click.Parameter, seco
 )
 @click.option("--seed", type=int, default=1, show_default=True, help="The random seed for faults and client operations.")
 @click.option("--nodes", "node_count", type=click.IntRange(1, MAX_CHAOS_NODES), default=3, show_default=True, help="The number of nodes.")
-@click.option("--name", "cluster", default="", help="Test this running cluster (from `raftkafka cluster up`) under its own client load.")
+@click.option("--name", "cluster", default="", help="Inject the faults into this running cluster, while your own clients use it.")
 @click.option("--plan", "plan_file", metavar="FILE", help="Inject the faults in this file, which has the format of `raftkafka sim --plan`.")
 @click.option("--workers", type=click.IntRange(0, 100), help="The number of concurrent clients. Default: 5, or 0 with --name.")
 @click.option(
@@ -132,8 +136,28 @@ def chaos(
 ) -> None:
     """Inject faults under client load and check consistency.
 
-    The nodes are real processes and the clients are real Kafka clients. The checker then verifies the history that the clients recorded.
-    With --run, the clients are your own application.
+    The brokers are real processes and the clients are real Kafka clients. The command has three modes.
+
+    Test your application. With --run, the command starts three brokers and your service, crashes both, and checks that every input reaches
+    the output. All options for your application need --run.
+
+    \b
+      raftkafka chaos --run ./service --input-topic orders --output-topic bills
+      raftkafka chaos --config chaos.toml --seeds 3
+
+    Test the brokers. By default, the command starts three brokers and its built-in clients, and checks the history that these record.
+
+    \b
+      raftkafka chaos --time 60 --faults kill,pause
+      raftkafka chaos --scenario leader-crash --consumers classic
+
+    Inject faults into a running cluster. With --name, the command uses a cluster from `raftkafka cluster up`, and reports how long its
+    partitions were unavailable.
+
+    \b
+      raftkafka chaos --name dev --time 60
+
+    Exit codes: 0 passed, 1 failed, 2 bad input, 3 unknown.
     """
     if importlib.util.find_spec("confluent_kafka") is None:
         click.echo(

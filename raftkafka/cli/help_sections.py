@@ -1,4 +1,4 @@
-"""The click group of all our commands. Its help lists them by task, with their full summaries."""
+"""A click group whose help lists its commands by task, and a click command whose help lists its options by topic."""
 
 from __future__ import annotations
 
@@ -9,6 +9,9 @@ from typing import Any
 import click
 
 from raftkafka.cluster.repeated_options import check_repeated_options
+
+_OTHER_OPTIONS = "Other options"
+_OPTION_COLUMN_WIDTH = 24
 
 
 class SectionedGroup(click.Group):
@@ -35,11 +38,15 @@ class SectionedGroup(click.Group):
             check_repeated_options(command, arguments, ctx)
         return name, command, arguments
 
-    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+    def command_sections(self) -> dict[str, Sequence[str]]:
+        """Returns the names of all commands by heading."""
         listed = {name for names in self.sections.values() for name in names}
-        unlisted = [name for name in self.list_commands(ctx) if name not in listed]
-        sections = {**self.sections, "Other commands" if listed else "Commands": unlisted}
-        summaries = {heading: {name: _summary(self.commands[name]) for name in names} for heading, names in sections.items()}
+        unlisted = [name for name in sorted(self.commands) if name not in listed]
+        return {**self.sections, "Other commands" if listed else "Commands": unlisted}
+
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        sections = self.command_sections()
+        summaries = {heading: {name: summary_of(self.commands[name]) for name in names} for heading, names in sections.items()}
         # The click commands share one column width. External commands have longer names, so their sections are aligned separately.
         width = max(map(len, self.commands), default=0)
         for heading, rows in {**summaries, **self.external}.items():
@@ -48,6 +55,31 @@ class SectionedGroup(click.Group):
                     formatter.write_dl([(name.ljust(width), summary) for name, summary in rows.items()])
 
 
-def _summary(command: click.Command) -> str:
+class SectionedCommand(click.Command):
+    """Lists options under headings. `sections` maps each heading to option names, and the remaining options come last."""
+
+    def __init__(self, *arguments: Any, sections: Mapping[str, Sequence[str]], **options: Any) -> None:
+        super().__init__(*arguments, **options)
+        self.sections = sections
+
+    def option_sections(self) -> dict[str, list[click.Parameter]]:
+        """Returns all options but `--help` by heading."""
+        unlisted = {option.opts[0]: option for option in self.params}
+        sections = {}
+        for heading, names in self.sections.items():
+            sections[heading] = [unlisted.pop(name) for name in names]
+        return {**sections, _OTHER_OPTIONS: list(unlisted.values())}
+
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        sections = self.option_sections()
+        if (help_option := self.get_help_option(ctx)) is not None:
+            sections[_OTHER_OPTIONS].append(help_option)
+        for heading, options in sections.items():
+            rows = [row for option in options if (row := option.get_help_record(ctx))]
+            with formatter.section(heading):
+                formatter.write_dl(rows, col_max=_OPTION_COLUMN_WIDTH)
+
+
+def summary_of(command: click.Command) -> str:
     """Returns the first paragraph of a command's help."""
     return " ".join(inspect.cleandoc(command.help or "").partition("\n\n")[0].split())

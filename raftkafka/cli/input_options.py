@@ -25,7 +25,7 @@ INPUT_NEEDS = {
 """Each of these options needs one of the others."""
 
 INPUT_OPTIONS = (
-    click.option("--input-topic", metavar="TOPIC", help="With --run: feed records to this topic."),
+    click.option("--input-topic", metavar="TOPIC", help="Feed records to this topic."),
     click.option(
         "--input-template",
         metavar="TEXT",
@@ -37,14 +37,14 @@ INPUT_OPTIONS = (
     click.option(
         "--input-key",
         metavar="TEXT",
-        help="The template of each input's key. Default: {key}. With a file of records, the field that holds the key. Default: the id.",
+        help="The template of each input's key (default: {key}). "
+        "With a file of records, this names the field that holds the key (default: the id).",
     ),
     click.option("--input-header", metavar="NAME=TEMPLATE", multiple=True, help="A header of each input. Repeat the option for more."),
     click.option(
         "--input-command",
         metavar="COMMAND",
-        help="With --run: let this command send the input. It reads one id from each line of its standard input, "
-        "and prints each id that was accepted.",
+        help="Let this command send the input. It reads one id from each line of its standard input, and prints each id that was accepted.",
     ),
     click.option("--input-rate", type=click.FloatRange(0.1, 2_000), help="Inputs per second. By default, the run chooses the rate."),
     click.option("--input-poison", metavar="TEXT", help="Also feed one record with this value, which the application must get past."),

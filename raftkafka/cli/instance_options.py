@@ -28,39 +28,40 @@ COMMANDS = ("setup", "teardown", *_CONTROL_COMMANDS)
 """The options whose value is a shell command."""
 
 OPTIONS = (
-    click.option("--instances", type=click.IntRange(1, MAX_INSTANCES), default=1, help="With --run: start the command this many times."),
+    click.option("--instances", type=click.IntRange(1, MAX_INSTANCES), default=1, help="Run this many instances of the application."),
     click.option(
         "--crash/--no-crash",
         default=None,
-        help="Whether the default faults kill, restart and pause the application. Default: with --instances, an input or a container.",
+        help="Whether the default faults kill, restart and pause the application. "
+        "By default, they do if the run has --instances, an input or a container.",
     ),
     click.option(
         "--env",
         metavar="NAME=VALUE",
         multiple=True,
-        help="With --run: set a variable for all commands. The value may contain {bootstrap}, {broker}, {instance}, {port}, {port:NAME}, "
+        help="Set a variable for all commands. The value may contain {bootstrap}, {broker}, {instance}, {port}, {port:NAME}, "
         "{dir}, {scratch}, {shared_port} and {shared_port:NAME}. Repeat the option for more.",
     ),
     click.option(
         "--setup",
         metavar="COMMAND",
-        help="With --run: run this before the application, for example to start its database. What it starts runs until the end.",
+        help="Run this before the application, for example to start its database. What it starts runs until the end.",
     ),
-    click.option("--teardown", metavar="COMMAND", help="With --run: run this at the end, even after an error or Ctrl-C."),
+    click.option("--teardown", metavar="COMMAND", help="Run this at the end, even after an error or Ctrl-C."),
     click.option(
         "--container",
         metavar="NAME",
-        help="With --run: the command starts a container of this name, which the run kills, pauses and stops. It may contain {instance}.",
+        help="The name of the container that --run starts. The run kills, pauses and stops it. It may contain {instance}.",
     ),
     click.option(
         "--container-engine",
         type=click.Choice(["docker", "podman"]),
-        help="Default: the one that the --run command names, or else the one that is installed.",
+        help="The program that runs the container. Default: the one that the --run command names, or else the one that is installed.",
     ),
-    click.option("--kill-command", metavar="COMMAND", help="With --run: kill an instance with this command instead of SIGKILL."),
-    click.option("--stop-command", metavar="COMMAND", help="With --run: shut an instance down with this command instead of SIGTERM."),
-    click.option("--pause-command", metavar="COMMAND", help="With --run: pause an instance with this command instead of SIGSTOP."),
-    click.option("--resume-command", metavar="COMMAND", help="With --run: resume an instance with this command instead of SIGCONT."),
+    click.option("--kill-command", metavar="COMMAND", help="Kill an instance with this command instead of SIGKILL."),
+    click.option("--stop-command", metavar="COMMAND", help="Shut an instance down with this command instead of SIGTERM."),
+    click.option("--pause-command", metavar="COMMAND", help="Pause an instance with this command instead of SIGSTOP."),
+    click.option("--resume-command", metavar="COMMAND", help="Resume an instance with this command instead of SIGCONT."),
 )
 
 

@@ -82,7 +82,7 @@ def broker(arguments: tuple[str, ...]) -> None:
 @click.option("--tls", "only_tls", is_flag=True, help="Measure only the overhead of TLS.")
 @click.option("--churn", "only_churn", is_flag=True, help="Measure only memory while topics, groups and producers come and go.")
 @click.option("--against", metavar="COMMIT", help="Also measure this commit of raftkafka. This needs a git clone.")
-@click.option("--rounds", type=click.IntRange(1, 100), help="How often each measurement is repeated. [default: 3]")
+@click.option("--rounds", type=click.IntRange(1, 100), help="How often each measurement is repeated. Default: 3.")
 def bench(quick: bool, output: Path | None, against: str | None, rounds: int | None, **only: bool) -> None:
     """Benchmark raftkafka against Apache Kafka.
 

@@ -20,7 +20,7 @@ _EXTENDED_TABLES = ("env", "input-header")
 _REPLACED_PAIRS = "raftkafka.pairs_of_the_file"
 
 
-def load_config(context: click.Context, parameter: click.Parameter, path: Path | None) -> Path | None:
+def load_config(context: click.Context, _parameter: click.Parameter, path: Path | None) -> Path | None:
     """The callback of the option. Raises a usage error that names the file and the key."""
     from raftkafka.base.toml_files import InvalidToml, read_toml_file
     from raftkafka.faults.kinds import suggestion
@@ -33,11 +33,9 @@ def load_config(context: click.Context, parameter: click.Parameter, path: Path |
         raise click.UsageError(f"{path} cannot be read: {error.strerror}.") from None
     except InvalidToml as error:
         raise click.UsageError(f"{path} is not valid TOML: {error}.") from None
-    options = {
-        each.opts[0].removeprefix("--"): each for each in context.command.params if each is not parameter and each.opts[0] != "--list"
-    }
+    options = options_by_key(context.command)
     defaults: dict[str, Any] = {}
-    pair_options = {name for name, option in options.items() if option.multiple and "=" in (option.metavar or "")}
+    pair_options = {name for name, option in options.items() if takes_pairs(option)}
     for keys, value in _entries(data, pair_options):
         name = _option_name(keys)
         written = ".".join(keys)[:200]
@@ -62,6 +60,21 @@ def load_config(context: click.Context, parameter: click.Parameter, path: Path |
         raise click.UsageError(f"{path} has no keys.")
     context.default_map = defaults
     return path
+
+
+def options_by_key(command: click.Command) -> dict[str, click.Parameter]:
+    """Returns the options that a file can set."""
+    return {option.opts[0].removeprefix("--"): option for option in command.params if option.opts[0] not in ("--config", "--list")}
+
+
+def takes_pairs(option: click.Parameter) -> bool:
+    """Whether a file may give the option's values as a table."""
+    return option.multiple and "=" in (option.metavar or "")
+
+
+def is_path(option: click.Parameter) -> bool:
+    """Whether the option's value starts at the file's directory."""
+    return isinstance(option.type, click.Path) or option.metavar == "FILE"
 
 
 def with_tables_of_file(context: click.Context) -> dict[str, Any]:
@@ -120,7 +133,7 @@ def _checked(option: click.Parameter, value: Any, directory: Path) -> Any:
         _require(type(value) in (int, float), "a number", value)
     else:
         _require(isinstance(value, str) and "\0" not in value, "a string in quotes", value)
-        if isinstance(option.type, click.Path) or option.metavar == "FILE":
+        if is_path(option):
             return str(directory / value)
     return value
 

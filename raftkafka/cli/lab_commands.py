@@ -37,7 +37,9 @@ def lab_command(name: str) -> Callable[[Callable[..., bool | None]], click.Comma
             envvar="RAFTKAFKA_LABS",
             help="A folder with a lecturer's own labs. Default: $RAFTKAFKA_LABS.",
         )
-        @click.option("--lang", "language", type=click.Choice(["en", "ko"]), callback=_language, help="Default: the terminal's locale.")
+        @click.option(
+            "--lang", "language", type=click.Choice(["en", "ko"]), callback=_language, help="The language. Default: the terminal's locale."
+        )
         @functools.wraps(function)
         def run(folder: Path | None, language: str, stages: tuple[int, ...] = (), **options: Any) -> None:
             from raftkafka.base.printable import printable_lines
@@ -116,15 +118,32 @@ def cluster(actions: LabActions, files: tuple[Path, ...], name: str, first_port:
     """Start three real brokers that run your functions.
 
     Without FILES, this uses every lab file in the current directory. If the cluster is running, it is restarted with the files as they are
-    now. Manage it with `raftkafka cluster ... --name lab`.
+    now. Manage it like any cluster, for example with
+    `raftkafka cluster down --name lab`.
     """
     reports_errors(actions.cluster)(files, name=name, first_port=first_port, with_console=with_console)
 
 
 @lab_command("grade")
 @click.argument("submissions", type=click.Path(exists=True, path_type=Path))
-@click.option("--csv", "csv_path", type=click.Path(path_type=Path), default="grades.csv", show_default=True, callback=writable_file)
-@click.option("--json", "json_path", type=click.Path(path_type=Path), default="grades.json", show_default=True, callback=writable_file)
+@click.option(
+    "--csv",
+    "csv_path",
+    type=click.Path(path_type=Path),
+    default="grades.csv",
+    show_default=True,
+    callback=writable_file,
+    help="The table with one row for each graded file.",
+)
+@click.option(
+    "--json",
+    "json_path",
+    type=click.Path(path_type=Path),
+    default="grades.json",
+    show_default=True,
+    callback=writable_file,
+    help="The same results as JSON.",
+)
 @click.option(
     "--students-csv",
     type=click.Path(path_type=Path),

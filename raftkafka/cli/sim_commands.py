@@ -205,7 +205,7 @@ def sim_coverage(seed: int, count: int | None, profile_name: str, processes: int
 @break_option
 @plan_option
 @click.option("--tries", type=click.IntRange(min=1), default=400, show_default=True, help="The maximum number of runs to try.")
-@click.option("--output", type=click.Path(path_type=Path), callback=writable_file, help="The plan file to write. Default: seed-N.plan")
+@click.option("--output", type=click.Path(path_type=Path), callback=writable_file, help="The plan file to write. Default: seed-N.plan.")
 @processes_option
 def sim_shrink(
     seed: int | None,

@@ -36,10 +36,13 @@ RECORDS_TIMEOUT_S = 30.0
 
 
 class Cluster:
-    """Use it as `with Cluster() as cluster`, or with `async with`. Every node is a broker and a controller.
+    """A cluster of real brokers on free ports. Write `with Cluster() as cluster`, or `async with` to get an `AsyncCluster`.
 
-    `settings` are broker configs, or topic configs that become the default for all topics. `secure` turns on TLS, SASL and ACLs. `record`
-    keeps a trace for `write_trace`. `like_kafka` gives the cluster Apache Kafka's timeouts and behaviour in failures.
+    - `nodes` is the number of nodes. Their ids start at 1, and each is a broker and a controller.
+    - `settings` holds broker configs, and topic configs that become the default for all topics.
+    - `secure` enables TLS, SASL and ACLs.
+    - `record` keeps a trace for `write_trace`.
+    - `like_kafka` gives the cluster Apache Kafka's timeouts and behaviour in failures.
     """
 
     def __init__(
@@ -113,25 +116,26 @@ class Cluster:
         return self.bootstrap_servers
 
     def confluent_config(self, user: str | None = None) -> dict[str, Any]:
-        """The configuration of a confluent-kafka client. In a cluster with ACLs, `user="admin"` connects as a super user."""
+        """Returns the configuration of a confluent-kafka client. In a cluster with ACLs, `user="admin"` connects as a super user."""
         return self._client(user).for_confluent_kafka()
 
     def kafka_python_config(self, user: str | None = None) -> dict[str, Any]:
-        """The keyword arguments of a kafka-python client."""
+        """Returns the keyword arguments of a kafka-python client."""
         return self._client(user).for_kafka_python()
 
     def aiokafka_config(self, user: str | None = None) -> dict[str, Any]:
-        """The keyword arguments of an aiokafka client."""
+        """Returns the keyword arguments of an aiokafka client."""
         return self._client(user).for_aiokafka()
 
     def properties_file(self, user: str | None = None) -> Path:
-        """A properties file for Java clients and for `--command-config`. It is deleted with the cluster."""
+        """Returns the path of a properties file for Java clients and for `--command-config`. It is deleted with the cluster."""
         return Path(self._client(user).properties_file)
 
     # --- topics and state
 
     @property
     def node_ids(self) -> list[int]:
+        """The ids of all nodes, including those that are down."""
         self._require_open()
         return list(self._log_paths)
 
@@ -164,7 +168,7 @@ class Cluster:
         return int(self._call("leader_of", topic=topic, partition=partition))
 
     def isr_of(self, topic: str, partition: int = 0) -> list[int]:
-        """The ids of the partition's in-sync replicas."""
+        """Returns the ids of the partition's in-sync replicas."""
         return list(self._call("isr_of", topic=topic, partition=partition))
 
     def controller(self) -> int:
@@ -176,13 +180,13 @@ class Cluster:
         self._call("wait_until_healthy", timeout_s=timeout_s)
 
     def log_path(self, node_id: int) -> Path:
-        """The file that a node logs to. It is deleted with the cluster."""
+        """Returns the path of the file that a node logs to. It is deleted with the cluster."""
         if node_id not in self.node_ids:
             raise ClusterError(f"the cluster has no node {node_id}. Its nodes are {', '.join(map(str, self.node_ids))}.")
         return self._log_paths[node_id]
 
     def log_of(self, node_id: int) -> str:
-        """What a node has logged since the cluster started, including its rotated files. These keep at least the last 40 MiB."""
+        """Returns what a node has logged since the cluster started. Of a longer log, it returns at least the last 40 MiB."""
         return log_files.read_log(self.log_path(node_id)).decode(errors="replace")
 
     # --- records
@@ -192,7 +196,8 @@ class Cluster:
     ) -> None:
         """Produces records to an existing topic, and waits until all are acknowledged. A record is a value or a `(key, value)` tuple.
 
-        Like every method of this class, it is exempt from injected errors and from the other faults between clients and brokers.
+        `Data` stands for `str`, `bytes` or `None`. Like every method of this class, this one is exempt from injected errors and from
+        the other faults between clients and brokers.
         """
         pairs = [list(map(to_json, each if isinstance(each, tuple) and len(each) == 2 else (None, each))) for each in records]
         self._call("produce", topic=topic, records=pairs, partition=partition, timeout_s=timeout_s)
@@ -241,7 +246,10 @@ class Cluster:
         self._shape_network(node_ids, peers, one_way=one_way, delay_ms=0)
 
     def delay(self, *node_ids: int, ms: int, to: Sequence[int] = (), one_way: bool = False) -> None:
-        """Delays the traffic between these nodes and those in `to`, or all others."""
+        """Delays the traffic between these nodes and those in `to`, or all other nodes, by `ms` milliseconds.
+
+        With `one_way`, only the outbound traffic of these nodes is delayed.
+        """
         self._shape_network(node_ids, to, one_way=one_way, delay_ms=ms)
 
     def heal(self) -> None:
@@ -271,7 +279,7 @@ class Cluster:
         return list(self._call("run_scenario", name=name, seed=seed))
 
     def run_plan(self, plan: str, *, seed: int = 1) -> list[dict[str, Any]]:
-        """Like `run_scenario`, for the text of a fault plan, such as `"500 ms +2000 kill leader"`.
+        """Runs the text of a fault plan, such as `"500 ms +2000 kill leader"`, and returns the same as `run_scenario`.
 
         A line that has no effect is logged as a warning. The cluster must have been started with the plan's `break` and config lines.
         """
@@ -302,19 +310,26 @@ class Cluster:
     def delay_responses(
         self, api: str, *, ms: int, client: str | None = None, topic: str | None = None, times: int | None = None, skip: int = 0
     ) -> InjectedFault:
-        """Delays the responses to these requests."""
+        """Delays responses by `ms` milliseconds. The other arguments select the requests, as in `inject_error`."""
         return self._alter_responses("delay-responses", api, client, times, skip, topic=topic, ms=ms)
 
     def drop_response(
         self, api: str, *, client: str | None = None, topic: str | None = None, times: int | None = 1, skip: int = 0, execute: bool = True
     ) -> InjectedFault:
-        """Closes the connection instead of responding: after the request was executed, or before it with `execute=False`."""
+        """Closes the connection instead of responding. The broker first executes the request, unless `execute` is false.
+
+        The other arguments select the requests, as in `inject_error`.
+        """
         return self._alter_responses("drop-response", api, client, times, skip, topic=topic, execute=execute)
 
     # --- recording
 
     def write_trace(self, path: Path | str, *, title: str = "test", since_s: float = 0.0) -> Path:
-        """Writes the recorded messages, replica states and faults as a web page. `since_s` is a Unix time by the real clock."""
+        """Writes the recorded messages, replica states and faults as a web page, and returns its path.
+
+        The cluster must have been created with `record=True`. The page leaves out everything before `since_s`, which is a Unix time by the
+        real clock.
+        """
         self._call("write_trace", path=str(Path(path).absolute()), title=title, since_s=since_s)
         return Path(path)
 
@@ -388,7 +403,11 @@ def _awaited(method: Callable[Concatenate[Cluster, P], T]) -> Callable[Concatena
 
 
 class AsyncCluster:
-    """The result of `async with Cluster()`. Each method runs in a worker thread. `plain` is the underlying blocking `Cluster`."""
+    """The result of `async with Cluster()`, for Trio and asyncio.
+
+    It has the methods of `Cluster` apart from `open` and `close`. They run in a worker thread, so you must await them. The properties,
+    `log_path`, and the methods that return a client's settings need no `await`. The attribute `plain` is the underlying `Cluster`.
+    """
 
     def __init__(self, plain: Cluster) -> None:
         self.plain = plain

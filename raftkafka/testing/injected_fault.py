@@ -16,8 +16,10 @@ def affected_count(counter_file: Path, *, skip: int, times: int | None) -> int:
 class InjectedFault:
     """An active fault. It ends when `remove` is called, at the end of its `with` block, or after `times` requests.
 
-    `text` describes what the fault did, and `nodes` are the ids of the nodes that its target named. `number` is unique in the
-    cluster. If `needs_restore` is true, the fault's effect outlasts `remove`, and only `Cluster.restore` ends it.
+    - `kind` is the name of the fault, such as `kill`, and `text` describes what it did.
+    - `nodes` holds the ids of the nodes that its target named.
+    - `number` is unique among the faults of the cluster.
+    - `needs_restore` is true if the fault's effect outlasts `remove`, so that only `Cluster.restore` ends it.
     """
 
     def __init__(

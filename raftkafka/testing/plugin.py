@@ -37,7 +37,11 @@ sys.meta_path.insert(0, NoAssertionRewriting())
 
 
 class Kafka:
-    """One test's view of the shared cluster. No other test uses its topic and group names."""
+    """One test's view of the shared cluster, which the fixtures `kafka` and `secure_kafka` return.
+
+    No other test uses its topic and group names. The attribute `cluster` is the shared `Cluster`, and `produce` and `read` are that
+    cluster's methods.
+    """
 
     def __init__(self, cluster: Cluster, numbers: Iterator[int]) -> None:
         self.cluster = cluster
@@ -87,7 +91,7 @@ class Kafka:
         )
 
     def group(self, name: str = "group") -> str:
-        """A name for a consumer group, or for a transactional id, that no other test has."""
+        """Returns a name for a consumer group, or for a transactional id, that no other test has."""
         return f"{name}-{next(self._numbers)}"
 
 

@@ -6,7 +6,11 @@ from typing import NamedTuple
 
 
 class Record(NamedTuple):
-    """One record that `Cluster.read` returns. A tombstone has the value None."""
+    """One record that `Cluster.read` returns.
+
+    It is a named tuple of `partition`, `offset`, `key` and `value`. The key and the value are `bytes` or None. A tombstone has the value
+    None.
+    """
 
     partition: int
     offset: int

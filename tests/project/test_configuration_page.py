@@ -27,7 +27,7 @@ def with_own_configs(text: str) -> str:
 
 def test_page_lists_the_configs_that_only_raftkafka_has() -> None:
     text = PAGE.read_text(encoding="utf-8")
-    assert text == with_own_configs(text), "run: python -m tests.project.test_configuration_page"
+    assert text == with_own_configs(text), "The page is out of date. Run: make references"
 
 
 def test_page_gives_a_reason_for_every_default_that_differs() -> None:

@@ -31,7 +31,7 @@ MAKE = re.compile(r"(?<![\w-])make ([a-z][a-z-]*)((?: +[A-Z_]+=\S*)*)")
 COMMAND = re.compile(r"(?:\$ )?(?:\./|[\w./]*bin/)?(raftkafka|kafka-[a-z0-9-]+)(?:\.sh)?(?= |$)(.*)")
 OPTION = re.compile(r"(?<![\w-])--?[a-zA-Z][\w.-]*")
 LINK = re.compile(r"\]\(([^)\s]+)\)")
-NO_TOOLS = {"kafka-python"}
+NO_TOOLS = {"kafka-python", "kafka-go", "kafka-streams", "kafka-connect"}
 NO_VARIABLES = {"MISTAKE", "PATH", "RAFTKAFKA_INSTALLER", "CN"}  # CN= starts the subject of a certificate
 
 

@@ -1,0 +1,1 @@
+"""Tests of the rendered manual and of its reference pages."""

@@ -1,5 +1,5 @@
 # The entry point for everyday tasks. `make help` lists the targets, and README.md has examples.
-# Variables: NODES PORT CONSOLE ADVERTISE SECURE ONLY NAME NODE ROLES THROTTLE KEEP_DATA KILL FORCE A B ONE_WAY DELAY SKIP_TOPICS SEED COUNT PROFILE BREAK PLAN HTML TIME FAULTS SUT SVG WATCH EXECUTE LESSON SITE AGAINST ROUNDS RAFTKAFKA_INSTALLER RUN VERIFY CONFIG SEEDS FAIL_ON SCENARIO PYTHON TRACE ALL MINUTES PAIRS.
+# Variables: NODES PORT CONSOLE ADVERTISE SECURE ONLY NAME NODE ROLES THROTTLE KEEP_DATA KILL FORCE A B ONE_WAY DELAY SKIP_TOPICS SEED COUNT PROFILE BREAK PLAN HTML TIME FAULTS SUT SVG WATCH EXECUTE LESSON SITE SITE_URL AGAINST ROUNDS RAFTKAFKA_INSTALLER RUN VERIFY CONFIG SEEDS FAIL_ON SCENARIO PYTHON TRACE ALL MINUTES PAIRS.
 
 .DEFAULT_GOAL := help
 SHELL := /bin/bash
@@ -188,6 +188,20 @@ setup: $(VENV)/.dev ## install everything into .venv (also done on demand)
 .PHONY: lock
 lock: ## update requirements.lock from pyproject.toml (needs uv)
 	@bash scripts/lock
+
+.PHONY: docs references
+manual := build/manual
+
+# The source pages are collected while the Markdown is read, so every build starts from nothing.
+docs: $(VENV)/.dev ## build the manual in build/manual; fail on a broken link | SITE_URL=../ (link to the teaching site at this URL)
+	@rm -rf '$(manual)' '$(manual)-cache'
+	@SITE_URL='$(call setting,SITE_URL)' $(PY) -m sphinx --quiet --fail-on-warning --conf-dir scripts/manual --doctree-dir '$(manual)-cache' . '$(manual)'
+	@echo "To read the manual, open $(manual)/index.html in a browser."
+
+references: $(VENV)/.dev ## update the reference pages that come from the code
+	@$(PY) -m scripts.references
+	@$(PY) -m tests.project.test_compatibility
+	@$(PY) -m tests.project.test_configuration_page
 
 .PHONY: test test-rest test-all computing-tests waiting-tests rest-computing rest-waiting rest-java
 .PHONY: check format lint types linux-types layers fast-tests fast-tests-of-the-rest coverage bench

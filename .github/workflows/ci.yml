@@ -22,7 +22,7 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.11"
-      - run: make -j2 -k lint types layers
+      - run: make -j2 -k lint types layers docs
 
   # Together, the four targets run each test once.
   test:

@@ -1,4 +1,4 @@
-# Publishes the teaching site to GitHub Pages. docs/learn/teaching.md explains the two settings that a repository needs.
+# Publishes the teaching site to GitHub Pages, with the manual below manual/. docs/learn/teaching.md explains the repository's settings.
 name: Pages
 
 on:
@@ -27,11 +27,11 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: "22"
-      - run: python -m pip install .
+      - run: make docs SITE_URL=../
       - name: Build the site
         env:
           LESSONS: ${{ vars.LESSONS_FOLDER }}
-        run: raftkafka site --output site ${LESSONS:+--lessons "$LESSONS"}
+        run: .venv/bin/raftkafka site --output site --manual build/manual ${LESSONS:+--lessons "$LESSONS"}
       - uses: actions/upload-pages-artifact@v4
         with:
           path: site

@@ -112,7 +112,12 @@ def _teach_live(lesson: Lesson, terminal: Terminal) -> None:
     "--labs", "labs_folder", type=click.Path(exists=True, file_okay=False, path_type=Path), help="Also publish the labs in this folder."
 )
 @click.option("--hide-solutions", is_flag=True, help="Leave out the source of the functions that the labs ask for.")
-def site(output: Path, folder: Path | None, labs_folder: Path | None, hide_solutions: bool) -> None:
+@click.option(
+    "--manual",
+    type=click.Path(exists=True, file_okay=False, path_type=Path),
+    help="Also publish the manual that `make docs` has built in this folder, and link to it.",
+)
+def site(output: Path, folder: Path | None, labs_folder: Path | None, hide_solutions: bool, manual: Path | None) -> None:
     """Build a static web site that runs a cluster in the browser.
 
     The build needs npm and node. It plays every lesson, and fails if one does not match its run.
@@ -123,14 +128,20 @@ def site(output: Path, folder: Path | None, labs_folder: Path | None, hide_solut
     from raftkafka.teaching.lessons import LessonError
     from raftkafka.teaching.site.build import BuildError, build
 
-    for what, own in (("lessons", folder), ("labs", labs_folder)):
+    for what, own in (("lessons", folder), ("labs", labs_folder), ("manual", manual)):
         if own is not None and own.resolve().is_relative_to(output.resolve()):
             raise click.UsageError(f"the build replaces {output}, and would delete your {what} in {own}; choose another --output")
+    if manual is not None and not (manual / "index.html").is_file():
+        raise click.UsageError(f"{manual} has no index.html. Run `make docs`, and pass --manual build/manual")
+    if manual is not None and output.resolve().is_relative_to(manual.resolve()):
+        raise click.UsageError(f"the build copies {manual} into {output}, which is inside it; choose another --output")
     try:
         lessons = course(folder)
         _print_notices(lessons)
         print_lab_notices(load_labs(labs_folder).values())
-        size = build(output, Path("build") / "site-parts", lessons=lessons, labs_folder=labs_folder, hide_solutions=hide_solutions)
+        size = build(
+            output, Path("build") / "site-parts", lessons=lessons, labs_folder=labs_folder, hide_solutions=hide_solutions, manual=manual
+        )
     except (BuildError, LabError, LessonError, OSError) as error:
         click.echo(str(error), err=True)
         sys.exit(1)

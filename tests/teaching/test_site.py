@@ -62,7 +62,10 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     (own / "my-vote").mkdir()
     (own / "my-vote" / "lab.toml").write_text('functions = ["grant_vote"]\ntitle = "<i>My lab</i>"\n', encoding="utf-8")
     (own / "my-vote" / "task.en.txt").write_text("<b>Vote.</b>", encoding="utf-8")
-    build(folder, PARTS, lessons=[lesson for lesson in course(own) if lesson.name in ("acks", "vote", "mine")], labs_folder=own)
+    manual = tmp_path_factory.mktemp("manual")
+    (manual / "index.html").write_text('<link rel="icon" href="data:,"><h1>The manual</h1>', encoding="utf-8")
+    lessons = [lesson for lesson in course(own) if lesson.name in ("acks", "vote", "mine")]
+    build(folder, PARTS, lessons=lessons, labs_folder=own, manual=manual)
     server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(Quiet, directory=str(folder)))
     threading.Thread(target=server.serve_forever, daemon=True).start()
     yield f"http://127.0.0.1:{server.server_port}/index.html"
@@ -89,6 +92,12 @@ def test_run_has_the_terminal_digest_and_continues_after_a_leader_kill(site: str
         with page.expect_download() as download:
             page.get_by_role("button", name="Save fault plan").click()
         assert f" kill {leader}" in Path(download.value.path()).read_text(encoding="utf-8")
+
+
+def test_header_links_to_the_manual(site: str) -> None:
+    with opened(f"{site}#lesson=vote") as page:
+        page.get_by_role("link", name="Manual").click()
+        expect(page.locator("h1")).to_have_text("The manual")
 
 
 def test_link_disables_a_safety_rule_and_opens_at_the_violation(site: str) -> None:

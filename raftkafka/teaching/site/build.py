@@ -53,7 +53,15 @@ CodeMirror and its dependencies, MIT License (see codemirror-licenses.txt), http
 TITLE = "raftkafka: a Kafka-compatible cluster in your browser"
 
 
-def build(output: Path, cache: Path, *, lessons: Sequence[Lesson], labs_folder: Path | None = None, hide_solutions: bool = False) -> int:
+def build(
+    output: Path,
+    cache: Path,
+    *,
+    lessons: Sequence[Lesson],
+    labs_folder: Path | None = None,
+    hide_solutions: bool = False,
+    manual: Path | None = None,
+) -> int:
     """Builds the site and replaces `output` with it. Returns its size in bytes. Raises `BuildError`, `LessonError` or `LabError`."""
     data, sources = page_data(lessons), source_pages(lessons, hide_solutions=hide_solutions)
     cache.mkdir(parents=True, exist_ok=True)
@@ -78,6 +86,9 @@ def build(output: Path, cache: Path, *, lessons: Sequence[Lesson], labs_folder: 
         (fresh / name).write_text(viewer_file(name), encoding="utf-8")
     for name in OWN_PAGES:
         shutil.copy(str(resources.files(__package__) / "pages" / name), fresh / name)
+    if manual is not None:
+        shutil.copytree(manual, fresh / "manual")
+        data["manual"] = "manual/index.html"
     (fresh / "data.js").write_text(f'"use strict";\nconst SITE = {json.dumps(data, ensure_ascii=False)};\n', encoding="utf-8")
     page = hosted_page(TITLE, scripts=("data.js", *OWN_SCRIPTS), styles=("site.css",), first=("start.js",))
     (fresh / "index.html").write_text(page, encoding="utf-8")

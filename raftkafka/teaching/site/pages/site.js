@@ -225,5 +225,6 @@ element("title").textContent = document.title;
 for (const each of ["pointerdown", "keydown"]) document.addEventListener(each, () => (site.isUntouched = false), { capture: true });
 window.addEventListener("hashchange", openAddress);
 document.querySelector("header").append(languageLink());
+if (SITE.manual) document.querySelector("header").append(Object.assign(textElement("a", t("site.manual")), { href: SITE.manual }));
 buildLab();
 openAddress();

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import textwrap
 from collections.abc import Iterator
 from pathlib import PurePath
 
@@ -75,7 +76,7 @@ def _command(command: click.Command, path: str, *, level: int) -> Iterator[str]:
 def _paragraphs(help_text: str) -> Iterator[str]:
     for paragraph in inspect.cleandoc(help_text).split("\n\n"):
         is_preformatted = paragraph.startswith("\b\n")
-        yield block(paragraph.removeprefix("\b\n")) if is_preformatted else prose(paragraph)
+        yield block(textwrap.dedent(paragraph.removeprefix("\b\n"))) if is_preformatted else prose(paragraph)
 
 
 def _usage_of(command: click.Command) -> Iterator[str]:

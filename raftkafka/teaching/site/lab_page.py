@@ -11,7 +11,7 @@ from typing import Any
 
 import raftkafka
 from raftkafka.base.texts import LANGUAGES, phrase, say
-from raftkafka.teaching.labs.catalog import Exercise, load_exercises
+from raftkafka.teaching.labs.catalog import Exercise, lab_files, load_exercises
 from raftkafka.teaching.labs.exports import MAX_FILE_BYTES
 from raftkafka.teaching.labs.projects.project import Project
 from raftkafka.teaching.site.lab_tab import LECTURER_LABS
@@ -28,7 +28,6 @@ PAGES = (
     "grading.js",
     "editor.js",
 )
-LAB_FILES = ("lab.toml", *(f"task.{language}.txt" for language in LANGUAGES))
 
 
 def write_lab_page(site: Path, lecturer_folder: Path | None) -> None:
@@ -44,9 +43,8 @@ def write_lab_page(site: Path, lecturer_folder: Path | None) -> None:
 def lecturer_files(folder: Path | None) -> Iterator[tuple[str, Path]]:
     """Yields the name in the browser and the path of each file of a lecturer's labs. Other files, such as solutions, are not published."""
     target = LECTURER_LABS.relative_to(Path(raftkafka.__file__).parents[1])
-    for definition in sorted([*folder.glob("lab.toml"), *folder.glob("*/lab.toml")]) if folder is not None else ():
-        lab = definition.absolute().parent
-        yield from (((target / lab.name / name).as_posix(), lab / name) for name in LAB_FILES if (lab / name).exists())
+    for name, path in lab_files(folder):
+        yield (target / name).as_posix(), path
 
 
 def _shown(lab: Exercise, language: str) -> dict[str, Any]:

@@ -165,7 +165,7 @@ def cluster(actions: LabActions, files: tuple[Path, ...], name: str, first_port:
 @click.option("--assigned", metavar="LAB", multiple=True, help="A lab that counts. Repeat it for each. Default: all that were handed in.")
 @seeds_option
 @stage_option
-@click.option("--time-limit", "time_limit_s", type=click.IntRange(1, 86_400), help="Seconds per file. Default: 80 + seeds, per stage.")
+@click.option("--time-limit", "time_limit_s", type=click.IntRange(1, 86_400), help="Seconds per file. Default: 100 + seeds, per stage.")
 @click.option("--total-time-limit", "total_time_limit_s", type=click.IntRange(1), help="Seconds of real time for all files together.")
 @click.option(
     "--memory-limit",

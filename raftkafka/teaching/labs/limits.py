@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-BASE_TIME_LIMIT_S = 80
-"""With a second for each of the 20 random runs, a lab or a stage gets ten times the 10 s of CPU time that it may normally need."""
+BASE_TIME_LIMIT_S = 100
+"""With a second for each of the 20 random runs, a lab or a stage gets over ten times the 10 s of CPU time that it may need."""
 MEMORY_LIMIT_MB = 1024
 MIN_MEMORY_LIMIT_MB = 100
 OVERSHOOT_MB = 64

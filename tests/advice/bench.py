@@ -20,13 +20,16 @@ from raftkafka.base.capture_file import CAPTURE_DIR_KEY
 from raftkafka.cluster.waiting import TIMEOUT_S
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.testing import Cluster
-from tests.advice.programs import DRIVER_OF, Settings, run_driver
+from tests.advice.diagnosis import describe_unfinished
+from tests.advice.programs import DRIVER_OF, LOG_FILE, RUN_TIMEOUT_S, Settings, run_driver
 from tests.balancing import NO_BALANCING
 
 VALUES = ["0", "1", "2", "3", "4"]
 _CLUSTER_SETTINGS = {
     **NO_BALANCING,
     "auto.create.topics.enable": "false",
+    # No broker fails in a trial. With the default of 1 s, a starved one would be fenced, and its topics have no other replica.
+    "broker.session.timeout.ms": str(RUN_TIMEOUT_S * 1000),
     "default.replication.factor": "1",
     "num.partitions": "1",
     "offsets.topic.num.partitions": "1",
@@ -93,7 +96,9 @@ class Job:
     @property
     def _result(self) -> Mapping[str, Any]:
         results = self.bench.session.results[self.bench.library].result()
-        assert self.name in results, f"{self.name} did not finish; see {self.bench.session.log_of(self.bench.library)}"
+        if self.name not in results:
+            directory = self.bench.session.directory_of(self.bench.library)
+            raise AssertionError(describe_unfinished(self.name, self.requests(*ApiKey), directory))
         return results[self.name]
 
 
@@ -183,18 +188,18 @@ class Session:
         self.results[library].result()  # raises the failure of a build
         next(self._steps[library, remedy], None)
 
-    def log_of(self, library: str) -> Path:
-        return self._directory / library / "application.log"
+    def directory_of(self, library: str) -> Path:
+        return self._directory / library
 
     def seen_of(self, library: str) -> Observations:
         """Returns the observations as a run of this library alone would have them."""
         traits = {client: own for client, own in self.seen.traits.items() if f"{library}-" in client}
-        return attrs.evolve(self.seen, traits=traits, logged_frameworks=frameworks_in_logs([self.log_of(library)]))
+        return attrs.evolve(self.seen, traits=traits, logged_frameworks=frameworks_in_logs([self.directory_of(library) / LOG_FILE]))
 
     def _run(self, library: str) -> dict[str, dict[str, Any]]:
         jobs = [job for bench in self.benches.values() if bench.library == library for job in bench.jobs]
         bootstrap = self.cluster.bootstrap_servers
         fields = [{"name": job.name, "action": job.action, "settings": job.settings, "bootstrap": bootstrap} for job in jobs]
-        directory = self._directory / library
+        directory = self.directory_of(library)
         directory.mkdir()
         return run_driver(DRIVER_OF[library], fields, directory)

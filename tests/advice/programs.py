@@ -8,8 +8,8 @@ import shutil
 import signal
 import subprocess
 import sys
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -24,6 +24,9 @@ APPLICATIONS = ROOT / "tests" / "applications"
 BUILD_TIMEOUT_S = 500
 RUN_TIMEOUT_S = 300
 """The slowest trials wait for about 50 s."""
+LOG_FILE = "application.log"
+STACKS_FILE = "stacks.log"
+_STACKS_TIMEOUT_S = 30
 _JVM_FLAGS = ("-Xmx768m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")
 
 Settings = Mapping[str, Sequence[str]]
@@ -46,25 +49,42 @@ class Driver:
 
 
 def run_driver(driver: Driver, jobs: Sequence[Mapping[str, Any]], directory: Path) -> dict[str, dict[str, Any]]:
-    """Builds and runs a driver, and returns the result of each job that finished. Its output is in `application.log`."""
+    """Builds and runs a driver, and returns the result of each job that finished. Its output is in `LOG_FILE`."""
     command = driver.build(DRIVERS / driver.source, directory, {job["name"]: job["settings"] for job in jobs})
-    log_path = directory / "application.log"
-    results_path = directory / "results"
-    results_path.touch()
+    with running(command, jobs, directory) as process, suppress(subprocess.TimeoutExpired):
+        process.wait(RUN_TIMEOUT_S)
+    lines = (directory / "results").read_text().splitlines()
+    return {result["name"]: result for result in map(json.loads, lines)}
+
+
+@contextmanager
+def running(command: Sequence[str], jobs: Sequence[Mapping[str, Any]], directory: Path) -> Iterator[subprocess.Popen[bytes]]:
+    """Starts a driver. If it still runs at the end of the block, it is killed, and its stacks are in `STACKS_FILE`."""
+    (directory / "results").touch()
+    jobs_path = directory / "jobs.json"
+    jobs_path.write_text(json.dumps(jobs))
     environment = os.environ | {"PYTHONPATH": str(ROOT)}
-    with log_path.open("wb") as log:
-        process = subprocess.Popen(
-            command, cwd=directory, env=environment, stdin=subprocess.PIPE, stdout=log, stderr=log, start_new_session=True
-        )
+    with jobs_path.open("rb") as stdin, (directory / LOG_FILE).open("wb") as log:
+        process = subprocess.Popen(command, cwd=directory, env=environment, stdin=stdin, stdout=log, stderr=log, start_new_session=True)
     try:
-        with suppress(subprocess.TimeoutExpired):
-            process.communicate(json.dumps(jobs).encode(), timeout=RUN_TIMEOUT_S)
+        yield process
     finally:
         if process.poll() is None:
-            os.killpg(process.pid, signal.SIGKILL)
-            process.wait()
-    lines = results_path.read_text().splitlines()
-    return {result["name"]: result for result in map(json.loads, lines)}
+            _kill_after_stacks(process, directory)
+
+
+def _kill_after_stacks(process: subprocess.Popen[bytes], directory: Path) -> None:
+    """Sends SIGQUIT, at which Python, Go and Java drivers print their stacks, and moves that output from the log to a file of its own."""
+    log_path = directory / LOG_FILE
+    size_bytes = log_path.stat().st_size
+    process.send_signal(signal.SIGQUIT)
+    with suppress(subprocess.TimeoutExpired):  # A JVM keeps running.
+        process.wait(_STACKS_TIMEOUT_S)
+    with suppress(ProcessLookupError, PermissionError):  # macOS raises the latter for a group that has only zombies.
+        os.killpg(process.pid, signal.SIGKILL)
+    process.wait()
+    (directory / STACKS_FILE).write_bytes(log_path.read_bytes()[size_bytes:])
+    os.truncate(log_path, size_bytes)
 
 
 def _build(command: Sequence[str | Path], directory: Path) -> None:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import ast
 import json
+import logging
+import signal
 import sys
 import threading
 import traceback
@@ -45,6 +47,11 @@ class Job:
         """Returns the settings of these places, which are keyword arguments in Python's syntax."""
         return {name: ast.literal_eval(value) for name, value in self.properties(*places).items()}
 
+    @property
+    def is_at_end(self) -> bool:
+        """Whether the last value of the input is the one that it processed most recently."""
+        return self.values[-1:] == [LAST]
+
     def process(self, value: bytes) -> None:
         if value == b"poison":
             raise ValueError("poison")
@@ -57,11 +64,22 @@ def read_jobs() -> list[Job]:
 
 def run_jobs(jobs: Sequence[Job], actions: Mapping[str, Callable[[Job], None]]) -> None:
     """Does each job in a thread of its own."""
-    threads = [threading.Thread(target=_run, args=(job, actions[job.action])) for job in jobs]
+    logging.basicConfig(level=logging.INFO, format="%(asctime)s %(threadName)s %(name)s: %(message)s")
+    signal.signal(signal.SIGQUIT, lambda *_: _exit_with_stacks())
+    threads = [threading.Thread(target=_run, args=(job, actions[job.action]), name=job.name, daemon=True) for job in jobs]
     for thread in threads:
         thread.start()
     for thread in threads:
         thread.join()
+
+
+def _exit_with_stacks() -> None:
+    frames = sys._current_frames()
+    for thread in threading.enumerate():
+        if thread is not threading.main_thread() and thread.ident in frames:
+            print(f"Thread {thread.name}:", file=sys.stderr)
+            traceback.print_stack(frames[thread.ident])
+    sys.exit(1)
 
 
 def _run(job: Job, action: Callable[[Job], None]) -> None:

@@ -40,9 +40,13 @@ def producer(cluster: RealCluster, **settings: object) -> KafkaProducer:
 
 
 def consumer(cluster: RealCluster, *topics: str, group: str | None = None, **settings: object) -> KafkaConsumer:
-    return KafkaConsumer(
+    client = KafkaConsumer(
         *topics, bootstrap_servers=cluster.bootstrap, group_id=group, auto_offset_reset="earliest", enable_auto_commit=False, **settings
     )
+    # Without the metadata of its topics, a member would join twice, and the second join can hang. See docs/reference/kafka-python.md.
+    for topic in topics:
+        assert client.partitions_for_topic(topic)
+    return client
 
 
 def read(client: KafkaConsumer, count: int) -> list[object]:
@@ -99,8 +103,6 @@ def test_group_rebalances_when_a_member_joins_and_leaves(shared_cluster: RealClu
 
     def member(number: int) -> None:
         with closing(consumer(shared_cluster, topic, group=group)) as client:
-            # kafka-python 3.0.12 may join before it has the topic's metadata, and then sometimes never applies its assignment.
-            assert client.partitions_for_topic(topic)
             while not leave[number].is_set():
                 client.poll(timeout_ms=100)
                 held[number] = client.assignment()

@@ -4,7 +4,6 @@ package main
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"applications/job"
@@ -89,29 +88,28 @@ func consume(current *job.Job, client *kgo.Client) error {
 }
 
 func revoke(current *job.Job) error {
-	var lock sync.Mutex
 	var processed []*kgo.Record
 	polling, stop := context.WithCancel(ctx)
 	defer stop()
 	onRevoked := kgo.OnPartitionsRevoked(func(ctx context.Context, client *kgo.Client, _ map[string][]int32) {
-		lock.Lock()
-		defer lock.Unlock()
-		if len(processed) > 0 && polling.Err() == nil && client.CommitRecords(ctx, processed...) == nil {
+		if len(processed) == 0 || polling.Err() != nil {
+			return
+		}
+		if client.CommitRecords(ctx, processed...) == nil && string(processed[len(processed)-1].Value) == job.Last {
 			stop()
 		}
 	})
-	client, err := kgo.NewClient(optionsOf(current, onRevoked)...)
+	client, err := kgo.NewClient(optionsOf(current, onRevoked, kgo.BlockRebalanceOnPoll())...)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
 	for polling.Err() == nil {
 		client.PollFetches(polling).EachRecord(func(record *kgo.Record) {
-			lock.Lock()
-			defer lock.Unlock()
 			processed = append(processed, record)
 			current.Values = append(current.Values, string(record.Value))
 		})
+		client.AllowRebalance()
 	}
 	return nil
 }

@@ -1,10 +1,13 @@
-"""The trial of each remedy. Every consumer in a trial belongs to a new group, unless the trial says otherwise."""
+"""The trial of each remedy. Every consumer in a trial belongs to a new group, unless the trial says otherwise.
+
+On a slow machine, a request or a session can time out in any trial. A producer then writes a record twice, or a consumer reads it twice.
+Only a trial whose remedy prevents that may reject it.
+"""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
-from itertools import pairwise
+from collections.abc import Mapping, Sequence
 
 from jepsen_like.application.libraries import INSTANCE_PLACEHOLDER
 from jepsen_like.application.observations import Send
@@ -18,14 +21,24 @@ COMMIT_EACH_RECORD = ("kafka-go", "kafkajs", "spring")
 """Their advice does without a revoke callback."""
 SILENCE_MS = 28_000
 """Shorter than the usual request timeout of 30 s."""
+TIMEOUT_ERRORS = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.REQUEST_TIMED_OUT)
+"""What a consumer gets after its session has expired, or after the coordinator could not replicate its commit in time."""
+
+
+def without_repeats(values: Sequence[str]) -> list[str]:
+    return list(dict.fromkeys(values))
 
 
 def assert_delivered(job: Job) -> None:
+    assert (job.errors, set(job.output)) == ("", set(VALUES))
+
+
+def assert_delivered_once(job: Job) -> None:
     assert (job.errors, job.output) == ("", VALUES)
 
 
 def assert_consumed(job: Job) -> None:
-    assert (job.errors, job.values, job.committed) == ("", VALUES, len(VALUES))
+    assert (job.errors, without_repeats(job.values), job.committed) == ("", VALUES, len(VALUES))
 
 
 def attempts_for_first_value(job: Job) -> list[Send]:
@@ -44,7 +57,7 @@ def idempotence(bench: Bench) -> Steps:
     job = bench.job("produce")
     bench.cluster.drop_response("Produce", client=job.producer_id)
     yield
-    assert_delivered(job)
+    assert_delivered_once(job)
     assert job.sends[0].has_failed
 
 
@@ -53,7 +66,7 @@ def retry_longer(bench: Bench) -> Steps:
     job = bench.job("produce")
     bench.cluster.inject_error("Produce", "NOT_ENOUGH_REPLICAS", client=job.producer_id, times=11)
     yield
-    assert (job.errors, sorted(job.output)) == ("", VALUES)
+    assert_delivered(job)
     assert sum(send.error == ErrorCode.NOT_ENOUGH_REPLICAS for send in job.sends) >= 11
 
 
@@ -94,10 +107,15 @@ def commit_on_revoke(bench: Bench) -> Steps:
         bench.cluster.inject_error("Heartbeat", "REBALANCE_IN_PROGRESS", client=job.consumer_id, times=1, skip=heartbeats)
     yield
     assert_consumed(job)
+    rebalances = sum(request.error == ErrorCode.REBALANCE_IN_PROGRESS for request in job.requests(ApiKey.HEARTBEAT))
     if bench.library in COMMIT_EACH_RECORD:
         assert {commit.offset for commit in job.commits} == {1, 2, 3, 4, 5}
+        allowed_repeats = rebalances  # A rebalance can come between a record and its commit.
     else:
-        assert any(request.error for request in job.requests(ApiKey.HEARTBEAT))
+        assert rebalances > 0
+        allowed_repeats = 0
+    if not any(request.error in TIMEOUT_ERRORS for request in job.requests(ApiKey.HEARTBEAT, ApiKey.OFFSET_COMMIT)):
+        assert len(job.values) <= len(VALUES) + allowed_repeats
 
 
 def no_offset_reset(bench: Bench) -> Steps:
@@ -108,7 +126,7 @@ def no_offset_reset(bench: Bench) -> Steps:
     yield
     assert_consumed(new)
     if bench.library in ALWAYS_RESET:
-        assert (behind.errors, behind.values) == ("", ["3", "4"])
+        assert (behind.errors, without_repeats(behind.values)) == ("", ["3", "4"])
     else:
         assert re.search("out.?of.?range|outside the range", behind.errors, re.IGNORECASE)
         assert behind.values == []
@@ -122,8 +140,10 @@ def stable_membership(bench: Bench) -> Steps:
     bench.cluster.delay_responses("JoinGroup", ms=session_ms - 1000, client=job.consumer_id, times=1)
     yield
     assert_consumed(job)
-    connections = {request.connection for request in job.requests(ApiKey.JOIN_GROUP)}
-    assert len(connections) == 1, "the consumer gave up its JoinGroup request"
+    # The session may expire right after the response, so the consumer may join again then, even on a new connection.
+    delayed, *later = job.requests(ApiKey.JOIN_GROUP)
+    assert delayed.responded_s is not None, "the consumer gave up its JoinGroup request"
+    assert all(request.at_s >= delayed.responded_s for request in later), "the consumer repeated its JoinGroup request"
     traits = bench.session.seen.traits[job.consumer_id]
     assert traits["session timeout"] == {f"{session_ms} ms"}
     assert ("static membership" in traits) == (INSTANCE_PLACEHOLDER in advised)
@@ -141,10 +161,10 @@ def backoff(bench: Bench) -> Steps:
     consuming = bench.job("consume")
     bench.cluster.inject_error("Produce", "NOT_ENOUGH_REPLICAS", client=producing.producer_id, times=1)
     yield
-    assert (producing.errors, sorted(producing.output)) == ("", VALUES)
+    assert_delivered(producing)
     assert_consumed(consuming)
-    attempts = attempts_for_first_value(producing)
-    assert min(retry.at_s - attempt.at_s for attempt, retry in pairwise(attempts)) > 0.07, "100 ms, less the jitter"
+    rejected, retry, *_ = attempts_for_first_value(producing)
+    assert retry.at_s - rejected.at_s > 0.07, "100 ms, less the jitter"
 
 
 def notice_leader(bench: Bench) -> Steps:
@@ -154,7 +174,7 @@ def notice_leader(bench: Bench) -> Steps:
     bench.cluster.delay_responses("Produce", ms=SILENCE_MS, client=producing.producer_id, times=1)
     bench.cluster.delay_responses("Fetch", ms=SILENCE_MS, client=consuming.consumer_id, times=1)
     yield
-    assert (producing.errors, set(producing.output)) == ("", set(VALUES))
+    assert_delivered(producing)
     assert_consumed(consuming)
     assert len(attempts_for_first_value(producing)) > 1, "the producer waited for the silent broker"
     delayed, following, *_ = consuming.requests(ApiKey.FETCH)
@@ -162,22 +182,32 @@ def notice_leader(bench: Bench) -> Steps:
 
 
 def retry_errors(bench: Bench) -> Steps:
-    """Leaders move, and the consumer loses its membership at its first commit."""
+    """Leaders move, and the first consumer loses its membership at its first commit.
+
+    The other consumers meet what a slow machine can cause in any trial, and show that the drivers survive it: SyncGroup takes longer than a
+    poll, and the commit of the last record fails.
+    """
     producing = bench.job("produce")
     consuming = bench.job("consume")
+    joining_slowly = bench.job("consume")
+    rebalancing = bench.job("consume", values=VALUES[-1:])
     bench.cluster.inject_error("Produce", "NOT_LEADER_OR_FOLLOWER", client=producing.producer_id, times=4)
     bench.cluster.inject_error("Fetch", "NOT_LEADER_OR_FOLLOWER", client=consuming.consumer_id, times=1)
     bench.cluster.inject_error("OffsetCommit", "UNKNOWN_MEMBER_ID", client=consuming.consumer_id, times=1)
+    bench.cluster.delay_responses("SyncGroup", ms=1000, client=joining_slowly.consumer_id, times=2)
+    bench.cluster.inject_error("OffsetCommit", "REBALANCE_IN_PROGRESS", client=rebalancing.consumer_id, times=1)
     yield
-    assert (producing.errors, set(producing.output)) == ("", set(VALUES))
-    assert (consuming.errors, set(consuming.values), consuming.committed) == ("", set(VALUES), len(VALUES))
+    assert_delivered(producing)
+    assert_consumed(consuming)
     assert consuming.requests(ApiKey.OFFSET_COMMIT)[0].error == ErrorCode.UNKNOWN_MEMBER_ID
+    assert_consumed(joining_slowly)
+    assert (rebalancing.errors, rebalancing.committed) == ("", 1)
 
 
 def rewind_after_abort(bench: Bench) -> Steps:
     job = bench.job("transact")
     yield
-    assert_delivered(job)
+    assert_delivered_once(job)
     assert job.committed == len(VALUES)
     # Kafka Streams may abort before it has sent its first batch.
     assert any(map(bench.session.logs.is_aborted, job.sends)) or len(job.values) > len(VALUES)
@@ -186,7 +216,7 @@ def rewind_after_abort(bench: Bench) -> Steps:
 def offsets_in_transaction(bench: Bench) -> Steps:
     job = bench.job("transact")
     yield
-    assert_delivered(job)
+    assert_delivered_once(job)
     assert all(send.header.is_transactional for send in job.sends)
     if bench.library == "kafka-connect":  # A source writes its offsets to a topic.
         sends = [send for send in bench.session.seen.sends if send.partition.topic.endswith("-worker-offset")]
@@ -201,7 +231,7 @@ def read_committed(bench: Bench) -> Steps:
     bench.feed_aborted(job, "9")
     bench.feed(job, VALUES)
     yield
-    assert (job.errors, job.values) == ("", VALUES)
+    assert (job.errors, without_repeats(job.values)) == ("", VALUES)
 
 
 def keep_order(bench: Bench) -> Steps:
@@ -209,7 +239,7 @@ def keep_order(bench: Bench) -> Steps:
     job = bench.job("produce")
     bench.cluster.inject_error("Produce", "NOT_ENOUGH_REPLICAS", client=job.producer_id, times=1)
     yield
-    assert_delivered(job)
+    assert (job.errors, without_repeats(job.output)) == ("", VALUES)
     assert job.sends[0].error == ErrorCode.NOT_ENOUGH_REPLICAS
 
 

@@ -70,6 +70,11 @@ public class Job {
         return properties;
     }
 
+    /** Returns whether the last value of the input is the one that it processed most recently. */
+    boolean isAtEnd() {
+        return !values.isEmpty() && values.get(values.size() - 1).equals(LAST);
+    }
+
     void process(String value) {
         if (value.equals("poison")) {
             throw new IllegalStateException("poison");

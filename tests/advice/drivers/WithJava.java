@@ -67,6 +67,12 @@ public class WithJava {
         return values;
     }
 
+    static boolean hasCommittedAll(KafkaConsumer<String, String> consumer, Job job) {
+        TopicPartition input = new TopicPartition(job.input(), 0);
+        OffsetAndMetadata committed = consumer.committed(Set.of(input)).get(input);
+        return committed != null && committed.offset() == consumer.endOffsets(Set.of(input)).get(input);
+    }
+
     static void produce(Job job) throws Exception {
         try (KafkaProducer<String, String> producer = newProducer(job)) {
             send(producer, job, Job.VALUES);
@@ -84,10 +90,10 @@ public class WithJava {
                         send(producer, job, values);
                     }
                     values.forEach(job::process);
-                    if (!values.isEmpty()) {
+                    if (!values.isEmpty() || job.isAtEnd()) {
                         consumer.commitSync();
                     }
-                    if (values.contains(Job.LAST)) {
+                    if (job.isAtEnd() && hasCommittedAll(consumer, job)) {
                         consumer.wakeup();
                     }
                 } catch (NoOffsetForPartitionException error) {
@@ -110,8 +116,12 @@ public class WithJava {
         try (KafkaConsumer<String, String> consumer = newConsumer(job)) {
             consumer.subscribe(List.of(job.input()), new ConsumerRebalanceListener() {
                 public void onPartitionsRevoked(Collection<TopicPartition> partitions) {
-                    consumer.commitSync();
-                    hasCommitted.set(!job.values.isEmpty());
+                    try {
+                        consumer.commitSync();
+                        hasCommitted.set(job.isAtEnd() && hasCommittedAll(consumer, job));
+                    } catch (RetriableException | CommitFailedException | RebalanceInProgressException error) {
+                        error.printStackTrace();
+                    }
                 }
 
                 public void onPartitionsAssigned(Collection<TopicPartition> partitions) {}
@@ -135,10 +145,7 @@ public class WithJava {
                 }
                 producer.beginTransaction();
                 send(producer, job, values);
-                if (hasAborted) {
-                    var offsets = Map.of(partition, new OffsetAndMetadata(consumer.position(partition)));
-                    producer.sendOffsetsToTransaction(offsets, consumer.groupMetadata());
-                    producer.commitTransaction();
+                if (hasAborted && tryToCommitTransaction(producer, consumer, partition)) {
                     values.forEach(job::process);
                 } else {
                     producer.abortTransaction();
@@ -147,6 +154,17 @@ public class WithJava {
                 }
             }
         }
+    }
+
+    static boolean tryToCommitTransaction(KafkaProducer<?, ?> producer, KafkaConsumer<?, ?> consumer, TopicPartition partition) {
+        var offsets = Map.of(partition, new OffsetAndMetadata(consumer.position(partition)));
+        try {
+            producer.sendOffsetsToTransaction(offsets, consumer.groupMetadata());
+        } catch (CommitFailedException error) {
+            return false;
+        }
+        producer.commitTransaction();
+        return true;
     }
 
     static void rewind(KafkaConsumer<String, String> consumer, TopicPartition partition) {

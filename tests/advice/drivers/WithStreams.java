@@ -9,6 +9,7 @@ import org.apache.kafka.clients.consumer.ConsumerConfig;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.producer.ProducerConfig;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.errors.RebalanceInProgressException;
 import org.apache.kafka.common.serialization.Serdes;
 import org.apache.kafka.streams.*;
 import org.apache.kafka.streams.CloseOptions.GroupMembershipOperation;
@@ -27,7 +28,7 @@ public class WithStreams {
         KafkaStreams streams = new KafkaStreams(topology(job), config(job));
         CompletableFuture<Void> failure = new CompletableFuture<>();
         streams.setUncaughtExceptionHandler(error -> {
-            if (job.action.equals("transact")) {
+            if (job.action.equals("transact") || error.getCause() instanceof RebalanceInProgressException) {
                 return REPLACE_THREAD;
             }
             failure.completeExceptionally(error);

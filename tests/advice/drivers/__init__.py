@@ -12,9 +12,12 @@ A job has these fields:
 
 Actions:
 - `produce` sends the values 0 to 4, each in a batch of its own if the library allows, and waits for the results.
-- `consume` processes records and commits them, until it has committed the value 4. The value `poison` makes the processing fail.
+- `consume` processes records and commits them, until the value 4 is committed. If that commit fails, the record may never be
+  delivered again, so the driver must not wait for it. The value `poison` makes the processing fail.
 - `revoke` is like `consume`, but commits only when a rebalance revokes its partitions, if the library has a callback for that.
 - `copy` is like `consume`, and its processing writes each record to the output.
-- `transact` is like `copy`, in transactions. It aborts the first one.
+- `transact` is like `copy`, in transactions. It aborts the first one, and any whose offsets the group rejects.
 - `create` creates the topic `NAME-new`.
+
+A driver that does not finish gets SIGQUIT, and should then print its stacks.
 """

@@ -16,7 +16,7 @@ function options(job, place) {
 }
 
 function newClient(job) {
-  return new Kafka({ brokers: job.bootstrap.split(","), clientId: job.name, logLevel: logLevel.NOTHING, ...options(job, "client") });
+  return new Kafka({ brokers: job.bootstrap.split(","), clientId: job.name, logLevel: logLevel.WARN, ...options(job, "client") });
 }
 
 async function withProducer(job, more, work) {
@@ -44,6 +44,8 @@ async function runConsumer(job, handle) {
       consumer.on(consumer.events.CRASH, ({ payload }) => payload.restart || reject(payload.error));
       consumer.on(consumer.events.COMMIT_OFFSETS, ({ payload }) => payload.topics[0].partitions[0].offset === endOffset && resolve());
       const eachMessage = async ({ topic, partition, message, heartbeat }) => {
+        // This throws during a rebalance, so it must not come between the processing of a record and its commit.
+        await heartbeat();
         const value = message.value.toString();
         try {
           if (value === "poison") throw new Error("poison");
@@ -53,7 +55,6 @@ async function runConsumer(job, handle) {
           throw error;
         }
         job.values.push(value);
-        await heartbeat();
         if (value !== LAST) return;
         endOffset = String(Number(message.offset) + 1);
         if (job.action === "transact") resolve();
@@ -114,4 +115,6 @@ async function run(job) {
   fs.appendFileSync("results", JSON.stringify({ name: job.name, values: job.values, errors }) + "\n");
 }
 
+// The default action for this signal would write a core file.
+process.on("SIGQUIT", () => process.exit(1));
 Promise.all(JSON.parse(fs.readFileSync(0, "utf8")).map(run)).then(() => process.exit(0));

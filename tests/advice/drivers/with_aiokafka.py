@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from contextlib import asynccontextmanager
 from typing import Any
 
-from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, ConsumerRebalanceListener
+from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, ConsumerRebalanceListener, ConsumerRecord, TopicPartition
 from aiokafka.admin import AIOKafkaAdminClient, NewTopic
 from aiokafka.errors import CommitFailedError, KafkaError, NoOffsetForPartitionError, OffsetOutOfRangeError
 
@@ -29,9 +29,9 @@ async def new_consumer(job: Job, listener: ConsumerRebalanceListener | None = No
         await consumer.stop()
 
 
-async def poll(consumer: AIOKafkaConsumer) -> list[bytes]:
+async def poll(consumer: AIOKafkaConsumer) -> list[ConsumerRecord]:
     batches = await consumer.getmany(timeout_ms=200)
-    return [record.value for records in batches.values() for record in records]
+    return [record for records in batches.values() for record in records]
 
 
 async def start_new_partitions_at_beginning(consumer: AIOKafkaConsumer) -> None:
@@ -50,18 +50,20 @@ async def produce(job: Job) -> None:
 
 
 async def consume(job: Job, write: Callable[[bytes], Awaitable[None]] | None = None) -> None:
+    end_offset = 0
     async with new_consumer(job) as consumer:
         while True:
             try:
-                values = await poll(consumer)
-                for value in values:
+                records = await poll(consumer)
+                for record in records:
                     if write is not None:
-                        await write(value)
-                    job.process(value)
-                if values:
+                        await write(record.value)
+                    job.process(record.value)
+                    end_offset = record.offset + 1
+                if records or job.is_at_end:
                     await consumer.commit()
-                    if values[-1] == LAST:
-                        return
+                if job.is_at_end and (await consumer.committed(TopicPartition(job.input, 0)) or 0) >= end_offset:
+                    return
             except NoOffsetForPartitionError:
                 await start_new_partitions_at_beginning(consumer)
             except OffsetOutOfRangeError:
@@ -83,36 +85,41 @@ async def copy(job: Job) -> None:
 
 async def revoke(job: Job) -> None:
     committed = asyncio.Event()
+    end_offset = 0
 
     class Listener(ConsumerRebalanceListener):
         async def on_partitions_revoked(self, revoked: Any) -> None:
-            if job.values:
-                await consumer.commit(dict.fromkeys(revoked, len(job.values)))
-                committed.set()
+            if job.values and revoked:
+                await consumer.commit(dict.fromkeys(revoked, end_offset))
+                if job.is_at_end:
+                    committed.set()
 
         async def on_partitions_assigned(self, assigned: Any) -> None:
             pass
 
     async with new_consumer(job, Listener()) as consumer:
         while not committed.is_set():
-            job.values += await poll(consumer)
+            for record in await poll(consumer):
+                job.process(record.value)
+                end_offset = record.offset + 1
 
 
 async def transact(job: Job) -> None:
     has_aborted = False
     async with AIOKafkaProducer(transactional_id=job.name, **arguments(job, "producer")) as producer, new_consumer(job) as consumer:
         while LAST not in job.values:
-            values = await poll(consumer)
-            if not values:
+            records = await poll(consumer)
+            if not records:
                 continue
             await producer.begin_transaction()
-            for value in values:
-                await producer.send_and_wait(job.output, value, b"key")
+            for record in records:
+                await producer.send_and_wait(job.output, record.value, b"key")
             if has_aborted:
-                offsets = {partition: await consumer.position(partition) for partition in consumer.assignment()}
+                # The consumer rebalances in the background, so its position may no longer be the one after these records.
+                offsets = {TopicPartition(job.input, 0): records[-1].offset + 1}
                 await producer.send_offsets_to_transaction(offsets, job.name)
                 await producer.commit_transaction()
-                job.values += values
+                job.values += [record.value for record in records]
             else:
                 await producer.abort_transaction()
                 has_aborted = True

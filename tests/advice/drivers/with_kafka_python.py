@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from typing import Any
 
-from kafka import ConsumerRebalanceListener, KafkaAdminClient, KafkaConsumer, KafkaProducer, OffsetAndMetadata
+from kafka import ConsumerRebalanceListener, KafkaAdminClient, KafkaConsumer, KafkaProducer, OffsetAndMetadata, TopicPartition
 from kafka.errors import CommitFailedError, KafkaError, NoOffsetForPartitionError, OffsetOutOfRangeError, RebalanceInProgressError
 
 from tests.advice.drivers.jobs import BATCH_GAP_S, LAST, VALUES, Job, read_jobs, run_jobs
@@ -18,9 +19,12 @@ def arguments(job: Job, place: str) -> dict[str, Any]:
 
 
 @contextmanager
-def new_consumer(job: Job) -> Iterator[KafkaConsumer]:
+def new_consumer(job: Job, listener: ConsumerRebalanceListener | None = None) -> Iterator[KafkaConsumer]:
     consumer = KafkaConsumer(group_id=job.name, **arguments(job, "consumer"))
     try:
+        consumer.subscribe([job.input], listener=listener)
+        # Without the topic's metadata, the consumer would join twice, and the second join can hang. See docs/reference/kafka-python.md.
+        consumer.partitions_for_topic(job.input)
         yield consumer
     finally:
         consumer.close()
@@ -58,18 +62,21 @@ def produce(job: Job) -> None:
         send(producer, job.output, VALUES)
 
 
-def consume(job: Job, process: Callable[[bytes], None] | None = None) -> None:
+def consume(job: Job, write: Callable[[bytes], None] | None = None) -> None:
+    end_offset = 0
     with new_consumer(job) as consumer:
-        consumer.subscribe([job.input])
         while True:
             try:
                 records = poll(consumer)
                 for record in records:
-                    (process or job.process)(record.value)
-                if records:
+                    if write is not None:
+                        write(record.value)
+                    job.process(record.value)
+                    end_offset = record.offset + 1
+                if records or job.is_at_end:
                     consumer.commit()
-                    if records[-1].value == LAST:
-                        return
+                if job.is_at_end and (consumer.committed(TopicPartition(job.input, 0)) or 0) >= end_offset:
+                    return
             except NoOffsetForPartitionError:
                 rewind(consumer)
             except OffsetOutOfRangeError:
@@ -87,38 +94,47 @@ def copy(job: Job) -> None:
 
 
 def revoke(job: Job) -> None:
-    commits = []
+    committed = threading.Event()
+
+    def on_commit(offsets: dict[TopicPartition, OffsetAndMetadata], result: object) -> None:
+        if not isinstance(result, Exception) and any(position.offset == len(VALUES) for position in offsets.values()):
+            committed.set()
 
     class Listener(ConsumerRebalanceListener):
         def on_partitions_revoked(self, revoked: object) -> None:
-            if job.values and not commits:
-                consumer.commit_async(callback=lambda offsets, _: commits.append(offsets))
+            if job.values and not committed.is_set():
+                consumer.commit_async(callback=on_commit)
 
         def on_partitions_assigned(self, assigned: object) -> None:
             pass
 
-    with new_consumer(job) as consumer:
-        consumer.subscribe([job.input], listener=Listener())
-        while not commits:
+    with new_consumer(job, Listener()) as consumer:
+        while not committed.is_set():
             for record in poll(consumer):
                 job.process(record.value)
+
+
+def try_to_commit_transaction(producer: KafkaProducer, consumer: KafkaConsumer) -> bool:
+    offsets = {partition: OffsetAndMetadata(consumer.position(partition), "", -1) for partition in consumer.assignment()}
+    try:
+        producer.send_offsets_to_transaction(offsets, consumer.group_metadata())
+    except CommitFailedError:
+        return False
+    producer.commit_transaction()
+    return True
 
 
 def transact(job: Job) -> None:
     has_aborted = False
     with new_producer(job, transactional_id=job.name) as producer, new_consumer(job) as consumer:
         producer.init_transactions()
-        consumer.subscribe([job.input])
         while LAST not in job.values:
             values = [record.value for record in poll(consumer)]
             if not values:
                 continue
             producer.begin_transaction()
             send(producer, job.output, values)
-            if has_aborted:
-                offsets = {partition: OffsetAndMetadata(consumer.position(partition), "", -1) for partition in consumer.assignment()}
-                producer.send_offsets_to_transaction(offsets, consumer.group_metadata())
-                producer.commit_transaction()
+            if has_aborted and try_to_commit_transaction(producer, consumer):
                 job.values += values
             else:
                 producer.abort_transaction()

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
@@ -53,32 +55,48 @@ def committed_or_beginning(consumer: Consumer, partitions: list[TopicPartition])
     return positions
 
 
+def try_to(commit: Callable[[], object]) -> bool:
+    """Returns whether a commit succeeded. Only a fatal error ends the job."""
+    try:
+        commit()
+    except KafkaException as failure:
+        if failure.args[0].fatal():
+            raise
+        return False
+    return True
+
+
 def produce(job: Job) -> None:
     send(Producer(config(job, "producer")), job.output, VALUES)
 
 
-def consume(job: Job, process: Callable[[bytes], None] | None = None) -> None:
+def consume(job: Job, write: Callable[[bytes], None] | None = None) -> None:
     def on_assign(consumer: Consumer, partitions: list[TopicPartition]) -> None:
         if config(job, "consumer").get("auto.offset.reset") == "error":
             consumer.assign(committed_or_beginning(consumer, partitions))
 
+    def commit(message: Message) -> None:
+        if config(job, "consumer").get("enable.auto.offset.store") == "false":
+            consumer.store_offsets(message)
+        else:
+            consumer.commit(message, asynchronous=False)
+
+    def is_committed(message: Message) -> bool:
+        return consumer.committed([TopicPartition(job.input, 0)])[0].offset > message.offset()
+
+    processed = None
     with new_consumer(job) as consumer:
         consumer.subscribe([job.input], on_assign=on_assign)
         while True:
             message = next_message(consumer)
-            if message is None:
-                continue
-            (process or job.process)(message.value())
-            try:
-                if config(job, "consumer").get("enable.auto.offset.store") == "false":
-                    consumer.store_offsets(message)
-                else:
-                    consumer.commit(message, asynchronous=False)
-            except KafkaException as failure:
-                if failure.args[0].fatal():
-                    raise
-                continue
-            if message.value() == LAST:
+            if message is not None:
+                if write is not None:
+                    write(message.value())
+                job.process(message.value())
+                processed = message
+            if message is not None or job.is_at_end:
+                try_to(partial(commit, processed))
+            if job.is_at_end and is_committed(processed):
                 return
 
 
@@ -88,17 +106,23 @@ def copy(job: Job) -> None:
 
 
 def revoke(job: Job) -> None:
-    commits = []
+    committed = threading.Event()
 
     def on_revoke(consumer: Consumer, _: list[TopicPartition]) -> None:
-        if job.values and not commits:
-            commits.append(consumer.commit(asynchronous=False))
+        if not committed.is_set() and try_to(lambda: consumer.commit(asynchronous=False)) and job.is_at_end:
+            committed.set()
 
     with new_consumer(job) as consumer:
         consumer.subscribe([job.input], on_revoke=on_revoke)
-        while not commits:
+        while not committed.is_set():
             if (message := next_message(consumer)) is not None:
                 job.process(message.value())
+
+
+def commit_transaction(producer: Producer, consumer: Consumer) -> None:
+    offsets = consumer.position(consumer.assignment())
+    producer.send_offsets_to_transaction(offsets, consumer.consumer_group_metadata())
+    producer.commit_transaction()
 
 
 def transact(job: Job) -> None:
@@ -113,10 +137,7 @@ def transact(job: Job) -> None:
                 continue
             producer.begin_transaction()
             send(producer, job.output, [message.value()])
-            if has_aborted:
-                offsets = consumer.position(consumer.assignment())
-                producer.send_offsets_to_transaction(offsets, consumer.consumer_group_metadata())
-                producer.commit_transaction()
+            if has_aborted and try_to(lambda: commit_transaction(producer, consumer)):
                 job.process(message.value())
             else:
                 producer.abort_transaction()

@@ -4,6 +4,7 @@ package main
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"applications/job"
@@ -44,27 +45,21 @@ func produce(current *job.Job) error {
 	return nil
 }
 
-var errFinished = errors.New("finished")
 var errRewind = errors.New("rewind")
 
-// A handler passes each message to `handle`, and ends the job with `stop`.
+// A handler passes each message to `handle`, and fails the job with `stop`. It sets `endOffset` after the last value.
 type handler struct {
 	handle       func(sarama.ConsumerGroupSession, *sarama.ConsumerMessage) error
 	stop         context.CancelCauseFunc
 	endsAtRevoke bool
+	endOffset    *atomic.Int64
 }
 
 func (handler) Setup(sarama.ConsumerGroupSession) error   { return nil }
 func (handler) Cleanup(sarama.ConsumerGroupSession) error { return nil }
 
 func (h handler) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
-	isAtEnd := false
-	defer func() {
-		session.Commit()
-		if isAtEnd && h.endsAtRevoke {
-			h.stop(errFinished)
-		}
-	}()
+	defer session.Commit()
 	for {
 		select {
 		case <-session.Context().Done():
@@ -79,9 +74,11 @@ func (h handler) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama.
 				h.stop(err)
 				return nil
 			}
-			isAtEnd = string(message.Value) == job.Last
-			if isAtEnd && !h.endsAtRevoke {
-				h.stop(errFinished)
+			if string(message.Value) == job.Last {
+				h.endOffset.Store(message.Offset + 1)
+				if !h.endsAtRevoke {
+					return nil
+				}
 			}
 		}
 	}
@@ -102,16 +99,38 @@ func runGroup(current *job.Job, handle func(sarama.ConsumerGroupSession, *sarama
 			}
 		}
 	}()
+	var endOffset atomic.Int64
 	for ctx.Err() == nil {
-		err := group.Consume(ctx, []string{current.Input()}, handler{handle, stop, current.Action == "revoke"})
+		err := group.Consume(ctx, []string{current.Input()}, handler{handle, stop, current.Action == "revoke", &endOffset})
 		if errors.Is(err, sarama.ErrClosedConsumerGroup) {
 			return err
 		}
-	}
-	if errors.Is(context.Cause(ctx), errFinished) {
-		return nil
+		if endOffset.Load() == 0 {
+			continue
+		}
+		// A transaction has already confirmed its offsets.
+		if current.Action == "transact" {
+			return nil
+		}
+		// A session does not tell whether its commit has failed.
+		if committed, err := committedOffset(current); err != nil || committed >= endOffset.Load() {
+			return err
+		}
 	}
 	return context.Cause(ctx)
+}
+
+func committedOffset(current *job.Job) (int64, error) {
+	admin, err := sarama.NewClusterAdmin(current.Brokers(), sarama.NewConfig())
+	if err != nil {
+		return 0, err
+	}
+	defer admin.Close()
+	response, err := admin.ListConsumerGroupOffsets(current.Name, map[string][]int32{current.Input(): {0}})
+	if err != nil {
+		return 0, err
+	}
+	return response.GetBlock(current.Input(), 0).Offset, nil
 }
 
 func consume(current *job.Job) error {
@@ -151,6 +170,12 @@ func transact(current *job.Job) error {
 		return err
 	}
 	defer producer.Close()
+	abort := func() error {
+		if err := producer.AbortTxn(); err != nil {
+			return err
+		}
+		return errRewind
+	}
 	hasAborted := false
 	return runGroup(current, func(session sarama.ConsumerGroupSession, message *sarama.ConsumerMessage) error {
 		if err := producer.BeginTxn(); err != nil {
@@ -161,16 +186,17 @@ func transact(current *job.Job) error {
 		}
 		if !hasAborted {
 			hasAborted = true
-			if err := producer.AbortTxn(); err != nil {
-				return err
-			}
-			return errRewind
+			return abort()
 		}
 		metadata := sarama.NewConsumerGroupMetadataFromSession(session, current.Name, nil)
 		if err := producer.AddMessageToTxnWithGroupMetadata(message, metadata, nil); err != nil {
 			return err
 		}
-		return producer.CommitTxn()
+		err := producer.CommitTxn()
+		if err != nil && producer.TxnStatus()&sarama.ProducerTxnFlagAbortableError != 0 { // for example, after its session has expired
+			return abort()
+		}
+		return err
 	})
 }
 

@@ -80,3 +80,13 @@ def test_run_with_too_many_changes_records_only_the_disk(monkeypatch: pytest.Mon
     assert 0 < recorded["with_attributes"] < len(recorded["rows"])
     assert "role =" not in report.text
     assert "disk.voted_for = None" in report.text
+
+
+def test_chain_has_the_proposal_that_the_failing_step_ignored() -> None:
+    report = played(BUGS["kafka: ignores a joining follower"].source, "slow-expansion")
+    assert any("proposed" in names for _, names in causes_in(report)), report.text
+
+
+def test_copies_of_a_message_are_not_reported_as_sent_by_the_node() -> None:
+    report = played(BUGS["raft: counts a duplicated vote"].source, "duplicated-votes")
+    assert report.text.count("sends to n2: AppendEntries(") == 1, report.text

@@ -55,7 +55,9 @@ class AttributeReader:
             if len(self._values) >= MAX_VALUES:
                 self._values[Key(OMITTED)] = OMITTED
                 break
-            if id(value) not in self._enclosing and not _is_environment(value):
+            if type(value) is int or value is None:  # Most values are this simple, and every step reads them all.
+                self._values[Key(prefix + name, item)] = self.formatter.text(value)
+            elif id(value) not in self._enclosing and not _is_environment(value):
                 self._add(value, prefix + name, item)
         self._enclosing.pop()
 

@@ -19,6 +19,7 @@ MAX_LATE_MESSAGES, MAX_LOSSES = 2, 3
 MAX_SHOWN_CHANGES = 6
 COUNTER_CHANGES, COUNTER_SHARE = 20, 0.25
 """A value that has changed this often, and in this share of a node's steps, is a clock or a counter of ticks. It explains nothing."""
+EMPTY_VALUES = ("None", "[]", "{}", "set()")
 
 Writers = Mapping[Key, Sequence[Step]]
 """The steps that have changed each value of a node, in order."""
@@ -38,7 +39,10 @@ def causal_chain(steps: Sequence[Step], last: Step, *, is_stall: bool) -> list[C
     If a run stalls, no single step is wrong. `last` is then the node's last step, and all of the node's values count.
     """
     earlier = steps[: last.number]
-    writers = _writers_of_inputs([step for step in earlier if step.node == last.node], last, is_stall=is_stall)
+    all_writers = _writers([step for step in earlier if step.node == last.node], only_disk=not last.has_attributes)
+    reads = None if is_stall else last.reads
+    # The checks read the disk, so it counts even if the step does not read it.
+    writers = {key: steps for key, steps in all_writers.items() if key.is_on_disk or reads is None or key.attribute in reads}
     chosen: dict[Step, dict[Key, None]] = {last: dict.fromkeys(last.changes)}
 
     def choose(candidates: Iterator[Cause], limit: int) -> None:
@@ -53,15 +57,16 @@ def causal_chain(steps: Sequence[Step], last: Step, *, is_stall: bool) -> list[C
     choose(_undone_writers(writers), MAX_CAUSES)
     choose(_losses(earlier[min(step.number for step in chosen) :]), MAX_CAUSES)
     choose(_last_writers(writers), MAX_CAUSES)
+    choose(_writers_in_epoch(all_writers, last.epoch), MAX_CAUSES - 2)
     return [Cause(step, _shown(step, chosen[step])) for step in sorted(chosen, key=lambda step: step.number)]
 
 
-def _writers_of_inputs(own_steps: Sequence[Step], last: Step, *, is_stall: bool) -> Writers:
-    """Returns the writers of the values that a step has read. The checks read the disk, so it always counts."""
+def _writers(own_steps: Sequence[Step], *, only_disk: bool) -> Writers:
+    """Returns the writers of the values that a node has after its steps, apart from counters."""
     writers: dict[Key, list[Step]] = defaultdict(list)
     for step in own_steps:
         for key in step.changes:
-            if key.is_on_disk or (last.has_attributes and (is_stall or key.attribute in last.reads)):
+            if key.is_on_disk or not only_disk:
                 writers[key].append(step)
     counter_limit = max(COUNTER_CHANGES, COUNTER_SHARE * len(own_steps))
     return {
@@ -87,6 +92,13 @@ def _last_writers(writers: Writers) -> Iterator[Cause]:
     """Yields the step that set each value. The disk comes first, and then the oldest knowledge about other nodes, which may be stale."""
     for key in sorted(writers, key=lambda key: (not key.is_on_disk, not key.item, writers[key][-1].number)):
         yield Cause(writers[key][-1], [key])
+
+
+def _writers_in_epoch(writers: Writers, epoch: int) -> Iterator[Cause]:
+    """Yields the steps that have set a value in the current term or epoch, because the mistake may be to ignore that value."""
+    for key, steps in writers.items():
+        if not key.item and steps[-1].epoch == epoch and steps[-1].changes[key].after not in EMPTY_VALUES:
+            yield Cause(steps[-1], [key])
 
 
 def _late_writers(writers: Writers) -> Iterator[Cause]:

@@ -93,8 +93,9 @@ class Recorder:
     def sent(self, target: Host, message: Message) -> Callable[[], None]:
         """Records a message, and returns the function to call when it arrives."""
         source = name_of(message.sender)
-        transmission = self.step_log.sent(target, message, self._world.now_us)
-        self._add(source, phrase("projects.sends", message=transmission.text, host=transmission.receiver))
+        if self.step_log.transmission_of(target, message) is None:  # The node does not send the copies that the network makes.
+            transmission = self.step_log.sent(target, message, self._world.now_us)
+            self._add(source, phrase("projects.sends", message=transmission.text, host=transmission.receiver))
         row = self._buffer.message(self._world.now_us, source, name_of(target), summary_of(message, self._checker.SUBJECT))
         return lambda: self._buffer.arrived(row, self._world.now_us)
 

@@ -24,6 +24,8 @@ LATE_US = 30 * US_PER_MS
 """A message that takes longer than this was delayed by a fault. Most messages take less than 5 ms."""
 MAX_RECORDED_CHARS, MAX_WORK = 2_000_000, 1_500_000
 """After this many characters of changes, or this many formatted values, the remaining steps record only the disk."""
+MAX_TRACED_STEPS = 4_000
+"""Tracing what a step reads is slow. Only a run in which messages multiply has more steps."""
 MAX_SHOWN_MESSAGES = 8
 """The viewer lists this many of the messages that one step sends."""
 LOG = Key("disk.log", is_on_disk=True)
@@ -59,7 +61,8 @@ class Step:
     timer: str | None
     epoch: int = 0
     """The node's term or leader epoch after the step."""
-    reads: set[str] = attrs.field(factory=set)
+    reads: set[str] | None = None
+    """The names of the attributes that the step has read, or None if they are unknown."""
     changes: dict[Key, Change] = attrs.field(factory=dict)
     sent: list[Transmission] = attrs.field(factory=list)
     truncates_log: bool = False
@@ -96,6 +99,11 @@ class StepLog:
         self._disks: dict[int, tuple[Mapping[str, Any], Mapping[Key, str]]] = {}
         self._recorded_chars = 0
 
+    def transmission_of(self, target: Host, message: Message) -> Transmission | None:
+        """Returns the record of a message to a host, or None if it was not sent."""
+        known = self._transmissions.get((id(message), name_of(target)))
+        return None if known is None else known[1]
+
     def sent(self, target: Host, message: Message, now_us: int) -> Transmission:
         step = self.running if self.running is not None and self.running.node == message.sender else None
         sender, receiver = name_of(message.sender), name_of(target)
@@ -109,9 +117,8 @@ class StepLog:
         """Begins the step in which a node handles the message `node.handling` or a timer, or starts."""
         transmission = None
         if node.handling is not None:
-            known = self._transmissions.get((id(node.handling), name_of(node.id)))
             # The first message of a process does not pass through the network.
-            transmission = self.sent(node.id, node.handling, now_us) if known is None else known[1]
+            transmission = self.transmission_of(node.id, node.handling) or self.sent(node.id, node.handling, now_us)
         self.running = Step(number=len(self.steps), node=node.id, at_us=now_us, message=transmission, timer=timer)
         self.steps.append(self.running)
         return self.running
@@ -119,6 +126,9 @@ class StepLog:
     def traced(self, action: Callable[[], object]) -> object:
         """Runs the student's code for the running step, and records what it reads."""
         assert self.running is not None
+        if self.running.number >= MAX_TRACED_STEPS:
+            return action()
+        self.running.reads = set()
         return self._tracer.run(action, self.running.reads)
 
     def end(self, node: Node, solution: object, *, epoch: int) -> None:

@@ -178,6 +178,8 @@ def _scalar_text(value: Any) -> str | None:
     kind = type(value)
     if value is None or kind is bool or kind is range:
         return repr(value)
+    if kind is list or kind is dict or kind is tuple or kind is Message:
+        return None
     if kind is not int and issubclass(kind, enum.Enum):
         return f"{kind.__name__}.{object.__getattribute__(value, '_name_')}"
     if issubclass(kind, int):

@@ -194,7 +194,7 @@ def retry_errors(bench: Bench) -> Steps:
     bench.cluster.inject_error("Produce", "NOT_LEADER_OR_FOLLOWER", client=producing.producer_id, times=4)
     bench.cluster.inject_error("Fetch", "NOT_LEADER_OR_FOLLOWER", client=consuming.consumer_id, times=1)
     bench.cluster.inject_error("OffsetCommit", "UNKNOWN_MEMBER_ID", client=consuming.consumer_id, times=1)
-    bench.cluster.delay_responses("SyncGroup", ms=1000, client=joining_slowly.consumer_id, times=2)
+    bench.cluster.delay_responses("SyncGroup", ms=3000, client=joining_slowly.consumer_id, times=2)
     bench.cluster.inject_error("OffsetCommit", "REBALANCE_IN_PROGRESS", client=rebalancing.consumer_id, times=1)
     yield
     assert_delivered(producing)

@@ -13,6 +13,9 @@ from kafka.errors import CommitFailedError, KafkaError, NoOffsetForPartitionErro
 
 from tests.advice.drivers.jobs import BATCH_GAP_S, LAST, VALUES, Job, read_jobs, run_jobs
 
+POLL_TIMEOUT_MS = 2000
+"""kafka-python discards a join that completes between two polls, and joins again. With short polls, a busy machine repeats that often."""
+
 
 def arguments(job: Job, place: str) -> dict[str, Any]:
     return {"bootstrap_servers": job.bootstrap.split(","), "client_id": job.name, **job.arguments("settings", place)}
@@ -45,7 +48,7 @@ def send(producer: KafkaProducer, topic: str, values: Sequence[bytes]) -> None:
 
 
 def poll(consumer: KafkaConsumer) -> list[Any]:
-    return [record for records in consumer.poll(200).values() for record in records]
+    return [record for records in consumer.poll(POLL_TIMEOUT_MS).values() for record in records]
 
 
 def rewind(consumer: KafkaConsumer) -> None:

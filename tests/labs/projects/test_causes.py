@@ -9,8 +9,9 @@ import pytest
 
 from raftkafka.teaching.labs.grader import check
 from raftkafka.teaching.labs.projects import steps
+from raftkafka.teaching.labs.projects.attributes import Key
 from raftkafka.teaching.labs.projects.catalog import PROJECTS
-from raftkafka.teaching.labs.projects.causes import MAX_CAUSES
+from raftkafka.teaching.labs.projects.causes import MAX_CAUSES, causal_chain
 from raftkafka.teaching.labs.report import Report
 from tests.labs.projects.bugs import BUGS, SOLUTIONS
 
@@ -90,3 +91,18 @@ def test_chain_has_the_proposal_that_the_failing_step_ignored() -> None:
 def test_copies_of_a_message_are_not_reported_as_sent_by_the_node() -> None:
     report = played(BUGS["raft: counts a duplicated vote"].source, "duplicated-votes")
     assert report.text.count("sends to n2: AppendEntries(") == 1, report.text
+
+
+def test_chain_has_every_value_of_an_earlier_term_although_other_causes_compete() -> None:
+    stale = [Key("match[id]", str(peer)) for peer in (2, 3, 4, 5)]
+    others = [*(Key(f"disk.{name}", is_on_disk=True) for name in "abcd"), *(Key(name) for name in "efghijkl")]
+    history = [
+        steps.Step(number=number, node=1, at_us=number, message=None, timer="tick", epoch=1, changes={key: steps.Change("0", "1")})
+        for number, key in enumerate([*stale, *others])
+    ]
+    for node in (2, 3, 4):
+        history.append(steps.Step(number=len(history), node=node, at_us=len(history), message=None, timer="tick", truncates_log=True))
+    last = steps.Step(number=len(history), node=1, at_us=len(history), message=None, timer="tick", epoch=2)
+    chain = causal_chain([*history, last], last, is_stall=False)
+    assert {key for cause in chain for key in cause.keys} >= set(stale)
+    assert len(chain) == MAX_CAUSES + 1

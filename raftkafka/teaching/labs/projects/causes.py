@@ -52,8 +52,11 @@ def causal_chain(steps: Sequence[Step], last: Step, *, is_stall: bool) -> list[C
                 chosen.setdefault(cause.step, {}).update(dict.fromkeys(cause.keys))
 
     choose(_senders(last), MAX_CAUSES)
+    # What a node learned about another node in an earlier term or epoch is the usual cause of a wrong commit.
+    essential = {key: steps for key, steps in writers.items() if key.is_on_disk or (key.item and steps[-1].epoch < last.epoch)}
+    choose(_last_writers(essential), MAX_CAUSES)
     choose(_last_writers(writers), MAX_CAUSES - MAX_LOSSES)
-    choose(_late_writers(writers), MAX_CAUSES - 1)
+    choose(_late_writers(writers, last.epoch), MAX_CAUSES - 1)
     choose(_undone_writers(writers), MAX_CAUSES)
     choose(_losses(earlier[min(step.number for step in chosen) :]), MAX_CAUSES)
     choose(_last_writers(writers), MAX_CAUSES)
@@ -89,7 +92,7 @@ def _senders(last: Step) -> Iterator[Cause]:
 
 
 def _last_writers(writers: Writers) -> Iterator[Cause]:
-    """Yields the step that set each value. The disk comes first, and then the oldest knowledge about other nodes, which may be stale."""
+    """Yields the step that set each value. The disk comes first, and then what is known about other nodes, oldest first."""
     for key in sorted(writers, key=lambda key: (not key.is_on_disk, not key.item, writers[key][-1].number)):
         yield Cause(writers[key][-1], [key])
 
@@ -101,12 +104,12 @@ def _writers_in_epoch(writers: Writers, epoch: int) -> Iterator[Cause]:
             yield Cause(steps[-1], [key])
 
 
-def _late_writers(writers: Writers) -> Iterator[Cause]:
-    """Yields the last late messages that have changed a value, because a value such as a set of votes keeps their effect."""
+def _late_writers(writers: Writers, epoch: int) -> Iterator[Cause]:
+    """Yields the last late messages of a term or epoch that have changed a value, because a set of votes keeps their effect."""
     late: dict[Step, list[Key]] = defaultdict(list)
     for key, steps in writers.items():
         for step in steps[-MAX_LATE_MESSAGES - 1 :]:
-            if step.is_late:
+            if step.is_late and step.epoch == epoch:
                 late[step].append(key)
     for step in sorted(late, key=lambda step: -step.number)[:MAX_LATE_MESSAGES]:
         yield Cause(step, late[step])

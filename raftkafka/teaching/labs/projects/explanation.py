@@ -25,6 +25,7 @@ from raftkafka.trace.replica_states import QUORUM
 
 NOTABLE_LINES, OWN_LINES, OUTPUT_LINES = 16, 14, 6
 """A report shows the last faults and leader changes of the cluster, and the last events and output of the node that went wrong."""
+FAILING_STEP_LINES = 8
 MAX_FORMER_VALUE_CHARS = 50
 DETAIL_INDENT = " " * 21
 
@@ -107,7 +108,7 @@ def _event_lines(lines: Sequence[Line], failure: Failure, chain: Sequence[Cause]
     own = [index for index, line in enumerate(lines) if line.host == host]
     output = [index for index in own if lines[index].is_output]
     if failure.is_in_step:  # The causes tell more than the node's preceding steps do.
-        own = [index for index in own if lines[index].step is failure.step]
+        own = [index for index in own if lines[index].step is failure.step][-FAILING_STEP_LINES:]
     shown = {*notable[-NOTABLE_LINES:], *own[-OWN_LINES:], *output[-OUTPUT_LINES:]}
     causes = {cause.step: cause for cause in chain}
     for index, line in enumerate(lines):
@@ -125,7 +126,8 @@ def _cause_details(cause: Cause, language: str, *, shows_changes: bool) -> Itera
         yield DETAIL_INDENT + say("projects.late", language, sent=sent, ms=delay_ms)
     if shows_changes:
         for key in cause.keys:
-            yield f"{DETAIL_INDENT}{key} = {step.changes[key].after}{_former_value(step.changes[key], language)}"
+            text = f"{key} = {step.changes[key].after}{_former_value(step.changes[key], language)}"
+            yield textwrap.fill(text, WIDTH + 20, initial_indent=DETAIL_INDENT, subsequent_indent=DETAIL_INDENT + "    ")
 
 
 def _attribute_lines(values: Mapping[Key, str], step: Step, language: str) -> Iterator[str]:

@@ -368,4 +368,4 @@ def test_lab_in_the_browser_stops_an_endless_loop(site: str) -> None:
         page.evaluate("grading.maxSilentS = 300")
         source.fill(f"{head}    while True:\n        pass\n")
         source.press("Control+Enter")
-        expect(page.locator("#status.error")).to_contain_text(re.compile("Score: 0 %.*loop"), timeout=SIMULATION_TIMEOUT_MS)
+        expect(page.locator("#status.error")).to_contain_text(re.compile("Score: 0/100.*loop"), timeout=SIMULATION_TIMEOUT_MS)

@@ -1,7 +1,7 @@
 "use strict";
 // Shows what the grader has found: the status line, the report with links to the code, and the run in the viewer.
 
-const TERMINAL_WIDTH = { ascii: 100, korean: 66 }; // As in `labs/report.py`.
+const TERMINAL_WIDTH = { ascii: 100, korean: 66, event: 120 }; // As in `labs/report.py` and `labs/projects/explanation.py`.
 const EVENT_MARGIN = /^. +\d+\.\d+ s {2}\S* +/; // The time and the node with which an event begins.
 
 let shownTrace = null;
@@ -67,10 +67,11 @@ function reportLines(text) {
 /** Returns whether a line continues the event or the paragraph in `rowText`, whose last line is `previous`. */
 function isContinuation(line, previous, rowText) {
   if (EVENT_MARGIN.test(line)) return false;
-  if (EVENT_MARGIN.test(rowText)) return /^ {17,}\S/.test(line);
-  const [firstWord] = /^\S*/.exec(line);
-  const width = /[가-힣]/.test(rowText + line) ? TERMINAL_WIDTH.korean : TERMINAL_WIDTH.ascii;
-  return firstWord !== "" && /^(?!--- )\S/.test(rowText) && previous.length + firstWord.length > width;
+  const [, indentation, firstWord] = /^( *)(\S*)/.exec(line);
+  const joinedLength = previous.length + firstWord.length; // A line that would have fitted into the previous one is separate on purpose.
+  if (EVENT_MARGIN.test(rowText)) return indentation !== "" && joinedLength > TERMINAL_WIDTH.event;
+  const isParagraph = /^(?!--- )\S/.test(rowText) && /^\S/.test(line);
+  return isParagraph && joinedLength > (/[가-힣]/.test(rowText + line) ? TERMINAL_WIDTH.korean : TERMINAL_WIDTH.ascii);
 }
 
 function reportRow(line) {

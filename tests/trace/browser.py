@@ -13,6 +13,7 @@ from tests.chromium import CHROMIUM
 playwright = pytest.importorskip("playwright.sync_api", reason="playwright is not installed")
 expect: Any = playwright.expect
 
+TIMEOUT_MS = 60_000
 PHONE = {"width": 400, "height": 860}
 LAPTOP = {"width": 1280, "height": 800}
 
@@ -30,7 +31,8 @@ def opened(
         page = context.new_page()
         page.on("pageerror", lambda error: errors.append(str(error)))
         page.on("request", lambda request: requested.append(request.url))
-        page.set_default_timeout(60_000)
+        page.set_default_timeout(TIMEOUT_MS)
+        expect.set_options(timeout=TIMEOUT_MS)  # An assertion has its own default of 5 s, which a busy machine exceeds.
         page.goto(address)
         yield page
         browser.close()

@@ -2,6 +2,7 @@
 // Opens a trace, holds the state of the page, and redraws it.
 
 const HIDDEN_MARKS = ["hw", "group", "node", "topic", "client"];
+const LONGEST_REST_MS = 500; // On a busy machine, one interrupted redraw must not make the page ignore the user for seconds.
 const state = {
   from: 0, to: 1, cursor: 0, limit: Infinity, playing: false, search: "", steps: null,
   following: false, // Whether the cursor follows the end of a live trace.
@@ -15,11 +16,11 @@ const timeline = new Timeline(element("timeline"), state);
 const overview = new Overview(element("overview"), state);
 let waiting = false;
 
-/** Schedules a redraw. Slow redraws are spaced out so that drawing takes at most a third of the time. */
+/** Schedules a redraw. Slow redraws are spaced out so that drawing takes about a third of the time. */
 function redraw() {
   if (waiting) return;
   waiting = true;
-  const rest = redraw.last + redraw.cost * 2 - performance.now();
+  const rest = redraw.last + Math.min(redraw.cost * 2, LONGEST_REST_MS) - performance.now();
   if (rest > 10) setTimeout(() => requestAnimationFrame(draw), rest);
   else requestAnimationFrame(draw);
 }

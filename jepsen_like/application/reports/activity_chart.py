@@ -5,6 +5,8 @@ Lengths are in the pixels of the SVG's view box.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 import attrs
 
 from jepsen_like.application.client_sections import ClientSection
@@ -19,6 +21,7 @@ _ROW_HEIGHT = 26
 _AXIS_HEIGHT = 20
 _MARK_WIDTH = 3
 _CHARACTER_WIDTH = 7
+_LABEL_GAP = 4
 _MAX_NAME_LENGTH = 24
 _TICK_UNIT_S = 5
 _MAX_TICKS = 15
@@ -48,8 +51,9 @@ def activity_chart(report: Report) -> str:
     rows = 1 + len(sections)  # the first row holds the labels of the faults
     plot = _Plot(start_s=verdict.start_s, length_s=max(1.0, verdict.end_s - verdict.start_s), height=rows * _ROW_HEIGHT)
     shapes = []
-    for number, fault in enumerate(verdict.faults, start=1):
-        shapes.append(_fault_band(plot, number, fault, tooltip=report.fault_text(fault)))
+    for fault in verdict.faults:
+        shapes.append(_fault_band(plot, fault, tooltip=report.fault_text(fault)))
+    shapes.append(_fault_labels(plot, verdict.faults))
     for row, section in enumerate(sections, start=1):
         shapes.append(_client_row(plot, section, top=row * _ROW_HEIGHT))
     shapes.append(_time_axis(plot))
@@ -57,18 +61,30 @@ def activity_chart(report: Report) -> str:
     return f"{opening}{''.join(shapes)}</svg><p class=quiet>{_CAPTION}</p>"
 
 
-def _fault_band(plot: _Plot, number: int, fault: FaultSpan, *, tooltip: str) -> str:
-    """Returns a shaded band with the fault's number, and with its kind if that fits."""
+def _fault_band(plot: _Plot, fault: FaultSpan, *, tooltip: str) -> str:
+    """Returns a shaded band for the time of a fault."""
     left = plot.x(fault.at_s)
     width = plot.x(fault.until_s) - left
-    label = f"{number} {fault.kind}"
-    if width <= _CHARACTER_WIDTH * len(label):
-        label = str(number)
     return (
         f'<rect x="{left:.1f}" y="0" width="{max(1.0, width):.1f}" height="{plot.height}" fill="#f6d9a8" opacity=".6">'
         f"<title>{escaped(tooltip)}</title></rect>"
-        f'<text x="{left + 2:.1f}" y="15">{escaped(label)}</text>'
     )
+
+
+def _fault_labels(plot: _Plot, faults: Sequence[FaultSpan]) -> str:
+    """Returns each fault's number, with its kind if that fits into its band. A label that would overlap the previous one is left out."""
+    labels = []
+    free_from = 0.0
+    for number, fault in enumerate(faults, start=1):
+        left = plot.x(fault.at_s)
+        if left < free_from:
+            continue
+        label = f"{number} {fault.kind}"
+        if plot.x(fault.until_s) - left <= _CHARACTER_WIDTH * len(label):
+            label = str(number)
+        labels.append(f'<text x="{left + 2:.1f}" y="15">{escaped(label)}</text>')
+        free_from = left + _CHARACTER_WIDTH * len(label) + _LABEL_GAP
+    return "".join(labels)
 
 
 def _client_row(plot: _Plot, section: ClientSection, *, top: int) -> str:

@@ -5,7 +5,7 @@ Lengths are in the pixels of the SVG's view box.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable
 
 import attrs
 
@@ -71,7 +71,7 @@ def _fault_band(plot: _Plot, fault: FaultSpan, *, tooltip: str) -> str:
     )
 
 
-def _fault_labels(plot: _Plot, faults: Sequence[FaultSpan]) -> str:
+def _fault_labels(plot: _Plot, faults: Iterable[FaultSpan]) -> str:
     """Returns each fault's number, with its kind if that fits into its band. A label that would overlap the previous one is left out."""
     labels = []
     free_from = 0.0

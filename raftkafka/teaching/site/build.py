@@ -173,6 +173,8 @@ def _own_files() -> Iterator[tuple[str, Path]]:
         place = path.relative_to(package)
         if not path.is_file() or place.parts[0] in ("cluster", "cluster.py"):  # A browser cannot start processes.
             continue
+        if place.parts[0] == "examples":  # Only an installed package has this folder.
+            continue
         if (path.suffix == ".py" or place.parts[:2] in DATA) and {"stand_ins", "__pycache__"}.isdisjoint(place.parts):
             yield f"raftkafka/{place.as_posix()}", path
     for path in sorted((CONFIGS / "simulation").iterdir()):

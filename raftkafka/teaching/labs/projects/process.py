@@ -7,7 +7,7 @@ Invariants
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Mapping, Sequence
 from typing import Any, Protocol, cast
 
 from raftkafka.base.texts import phrase
@@ -59,6 +59,7 @@ class Surroundings(Protocol):
     is_checking_disk: bool
     running: int
     favoured: int | None
+    without_timers: Collection[int]
     to_controller: Callable[[Message], None] | None
 
     def count_step(self, node: int) -> None: ...
@@ -90,7 +91,8 @@ class Process:
         self._node = node
         self._timers: dict[Hashable, tuple[int, bool]] = {}
         """The deadline of each timer, and whether it may still be postponed."""
-        self._postponed: dict[Hashable, None] = {}
+        self._postponed: dict[Hashable, bool] = {}
+        """The timers that are overdue, and whether each is a long one."""
         self._solution: Any = None
         self._lost_power = node.recover()
         self._disk = Disk(copied(node.stored), self._sync)
@@ -127,8 +129,13 @@ class Process:
             deadline_ms, is_long = self._timers.get(name, (now_ms + 1, False))
             if deadline_ms > now_ms:
                 continue
+            if self._node.id in self._run.without_timers:
+                self._timers[name] = (now_ms + NEVER_MS, False)
+                self._postponed.setdefault(name, is_long)
+                continue
             if is_long and self._run.favoured not in (None, self._node.id):
-                self._timers[name], self._postponed[name] = (now_ms + POSTPONED_MS, False), None
+                self._timers[name] = (now_ms + POSTPONED_MS, False)
+                self._postponed[name] = True
                 continue
             self._cancel_timer(name)
             if self._run.recorder is not None:
@@ -138,7 +145,8 @@ class Process:
     def release_timers(self) -> None:
         """Lets the postponed timers fire now."""
         while self._postponed:
-            self._timers[self._postponed.popitem()[0]] = (0, True)
+            name, is_long = self._postponed.popitem()
+            self._timers[name] = (0, is_long)
 
     def next_deadline_ms(self) -> int:
         return min(self._timers.values())[0] if self._timers else self._node.machine.clock.now_ms() + NEVER_MS

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import random
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any, NoReturn, cast
 
@@ -83,6 +83,8 @@ class ProjectRun:
         self.rule: Rule = _deliver_all
         self.favoured: int | None = None
         """The only node whose long timers fire on time, if any. A case uses this to choose the next candidate."""
+        self.without_timers: Collection[int] = ()
+        """The nodes whose timers do not fire at all for now. They still handle messages."""
         self.to_controller: Callable[[Message], None] | None = None
         self.responses: dict[Message, Mapping[str, Any]] = {}
         self.watcher: Watcher | None = None
@@ -213,11 +215,14 @@ class ProjectRun:
             self._end(node, key, PROGRESS, phrase(f"projects.{key}", node=name_of(node or ""), **values))
         raise _Over
 
-    def favour(self, node: int | None) -> None:
+    def favour(self, node: int | None, *, without_timers: Collection[int] = ()) -> None:
+        """Chooses whose timers fire on time, and lets the overdue timers of those nodes fire now."""
+        resumed = set(self.without_timers) - set(without_timers)
         self.favoured = node
-        for each in self.nodes.values():
-            if node in (None, each.id):
-                deliver(each, Process.release_timers)
+        self.without_timers = without_timers
+        for other in self.nodes.values():
+            if node in (None, other.id) or other.id in resumed:
+                deliver(other, Process.release_timers)
 
     def release(self, matches: Callable[[Host, Message], bool] = lambda target, message: True) -> None:
         """Transmits messages that the rule has held."""

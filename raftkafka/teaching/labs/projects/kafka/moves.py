@@ -7,12 +7,14 @@ holds its messages. When it opens, it delivers all of them, some or none, in the
 from __future__ import annotations
 
 import random
-from collections.abc import Hashable
-from itertools import combinations
+from collections.abc import Hashable, Mapping
+from itertools import combinations, permutations
 
 from raftkafka.simulation.holds import Envelope, Hold
+from raftkafka.teaching.labs.projects.checker import common_length
 from raftkafka.teaching.labs.projects.interface import CONTROLLER, name_of
 from raftkafka.teaching.labs.projects.kafka.driver import LEADER_CHANGE_STAGE, KafkaDriver
+from raftkafka.teaching.labs.projects.node import Node
 from raftkafka.teaching.labs.projects.run import ProjectRun
 from raftkafka.teaching.labs.projects.search.observer import Event
 from raftkafka.teaching.labs.projects.search.player import Link, Player, links_text, log_relation
@@ -27,9 +29,13 @@ CATCH_UP_MS = 400
 
 
 class KafkaPlayer(Player):
+    RECOVERY_SHARE = 0.8
+
     def __init__(self, run: ProjectRun, schedule: Schedule) -> None:
         super().__init__(run, schedule)
         self._blocked: dict[Link, Hold] = {}
+        self._absent: int | None = None
+        """A broker that hears nothing, not even from the controller, for a few moves."""
 
     def start(self) -> None:
         self._kafka = KafkaDriver(self.run)
@@ -40,6 +46,10 @@ class KafkaPlayer(Player):
         blocked = self._choose_broker_links(rng)
         if self._checker.stage >= ISR_STAGE:
             blocked |= self._choose_controller_links(rng)
+        if self._checker.stage >= LEADER_CHANGE_STAGE:
+            if rng.random() < 0.07:
+                self._take_turns(rng)
+            blocked |= self._choose_absence(rng)
         self._block(rng, blocked)
         if rng.random() < 0.1:
             self.hold_type(rng, rng.choice(list(self.run.nodes)))
@@ -63,26 +73,61 @@ class KafkaPlayer(Player):
 
     def check_recovery(self, rng: random.Random) -> None:
         self._block(rng, set())
+        self.end_faults_on(self.run.nodes)
         self._kafka.finish()
 
-    def situation(self) -> Hashable:
+    def situation(self) -> Mapping[str, Hashable]:
         controller = self._controller
         leader = self.run.nodes[self._kafka.leader]
+        followers = [node for node in self.run.nodes.values() if node is not leader]
         known = controller.known.get(leader.id) or controller.metadata()
-        followers = []
-        for node in self.run.nodes.values():
-            if node is not leader:
-                knows_epoch = self._checker.standing_of(node).epoch == controller.leader_epoch
-                followers.append((node.id in controller.isr, log_relation(node.log, leader.log), knows_epoch))
-        proposed_sizes = [len(isr) - len(known.isr) for isr in self._checker.evidence.proposals[known.partition_epoch]]
-        lags_behind_commit = leader.stored["high_watermark"] < len(self._checker.committed)
-        return tuple(sorted(followers)), tuple(proposed_sizes[-2:]), lags_behind_commit, known.leader_epoch == controller.leader_epoch
+        logs = sorted((node.id in controller.isr, log_relation(node.log, leader.log)) for node in followers)
+        changes = [(len(set(isr) - set(known.isr)), len(set(known.isr) - set(isr))) for isr in self._proposals_of(leader.id)]
+        situation: dict[str, Hashable] = {"logs": tuple(logs), "proposals": (len(known.isr), *changes[-2:])}
+        if self._checker.stage >= LEADER_CHANGE_STAGE:
+            leader_epoch = self._checker.standing_of(leader).epoch
+            epochs = [self._checker.standing_of(node).epoch for node in followers]
+            views = sorted((epoch < leader_epoch, epoch > leader_epoch) for epoch in epochs)
+            situation["epochs"] = (*views, min(2, controller.leader_epoch - leader_epoch), len(controller.isr))
+            watermark = leader.stored["high_watermark"]
+            has_lost = any(node.stored["high_watermark"] > common_length(node.log, leader.log) for node in followers)
+            situation["divergence"] = max(self._divergence(node, leader) for node in followers)
+            situation["memories"] = max(self._memory_of(node) for node in followers)
+            situation["watermarks"] = (watermark < len(self._checker.committed), watermark < len(leader.log), has_lost, len(controller.isr))
+        return situation
+
+    def _divergence(self, follower: Node, leader: Node) -> tuple[int, int, bool]:
+        """Returns how many epochs each log has after the common prefix, and whether the leader has committed any of its own."""
+        matching = common_length(follower.log, leader.log)
+        own_epochs = {epoch for epoch, _ in follower.log[matching:]}
+        leader_epochs = {epoch for epoch, _ in leader.log[matching:]}
+        return min(2, len(own_epochs)), min(2, len(leader_epochs)), leader.stored["high_watermark"] > matching
+
+    def _memory_of(self, follower: Node) -> tuple[bool, bool, bool, int]:
+        """Returns how outdated a follower's view is. It is worst if the leader that it knows has since replaced records of its own."""
+        known = self._controller.known.get(follower.id)
+        if known is None or known.leader in (None, follower.id):
+            return False, False, False, 0
+        missed_epochs = min(2, self._controller.leader_epoch - known.leader_epoch)
+        relation = log_relation(follower.log, self.run.nodes[known.leader].log)
+        has_diverged = missed_epochs > 0 and relation.startswith("diverged")
+        has_uncommitted = len(follower.log) > len(self._checker.committed)
+        return has_diverged, has_uncommitted, known.leader == self._controller.leader, missed_epochs
+
+    def _proposals_of(self, broker: int) -> list[list[int]]:
+        """Returns the ISRs that a broker has proposed and for which it has no answer."""
+        known = self._controller.known.get(broker)
+        if known is None or known.leader != broker:
+            return []
+        return self._checker.evidence.proposals[known.partition_epoch]
 
     # The network
 
     def _choose_broker_links(self, rng: random.Random) -> set[Link]:
         """Returns the links between brokers that are to be blocked. A pair of brokers often keeps its state."""
         blocked: set[Link] = set()
+        if rng.random() < 0.15:
+            return blocked
         for one, other in combinations(self.run.nodes, 2):
             both: set[Link] = {(one, other), (other, one)}
             if rng.random() < 0.4:
@@ -95,18 +140,36 @@ class KafkaPlayer(Player):
         """Returns the links to and from the controller that are to be blocked. They mostly stay so while a proposal is undecided."""
         blocked: set[Link] = set()
         for broker in self.run.nodes:
-            known = self._controller.known.get(broker)
-            is_leader = known is not None and known.leader == broker
-            has_proposed = known is not None and is_leader and bool(self._checker.evidence.proposals[known.partition_epoch])
+            is_leader = self._checker.standing_of(self.run.nodes[broker]).is_leader
+            has_proposed = bool(self._proposals_of(broker))
             links: list[Link] = [(CONTROLLER, broker), (broker, CONTROLLER)]
             for link in links:
                 if link in self._blocked:
-                    chance = 0.7 if has_proposed else 0.5
+                    chance = 0.85 if has_proposed else 0.5
                 else:
-                    chance = 0.15 if is_leader else 0.1 if link[0] == CONTROLLER else 0
+                    chance = 0.2 if is_leader else 0.1 if link[0] == CONTROLLER else 0
                 if rng.random() < chance:
                     blocked.add(link)
         return blocked
+
+    def _choose_absence(self, rng: random.Random) -> set[Link]:
+        """Returns the links to a broker that is absent. When it returns, it may have missed whole leader epochs."""
+        if self._absent is None:
+            self._absent = rng.choice(list(self.run.nodes)) if rng.random() < 0.15 else None
+        elif rng.random() < (0.8 if self._has_wrong_memories(self._absent) else 0.2):
+            for sender in (CONTROLLER, *self.run.nodes):
+                if (sender, self._absent) in self._blocked and rng.random() < 0.7:
+                    self._blocked[sender, self._absent].queues.clear()
+                    self.run.world.network.holds.release(self._blocked.pop((sender, self._absent)))
+            self._absent = None
+        if self._absent is None:
+            return set()
+        return {(sender, self._absent) for sender in (CONTROLLER, *self.run.nodes) if sender != self._absent}
+
+    def _has_wrong_memories(self, broker: int) -> bool:
+        """Returns whether the leader that a broker knows has lost its leadership and regained it, without that broker noticing."""
+        _, _, is_same_leader, missed_epochs = self._memory_of(self.run.nodes[broker])
+        return is_same_leader and missed_epochs > 1
 
     def _block(self, rng: random.Random, links: set[Link]) -> None:
         """Blocks these links and opens all others."""
@@ -134,10 +197,15 @@ class KafkaPlayer(Player):
         for node in self.run.nodes.values():
             if rng.random() < 0.25:
                 node.flush()
+        if rng.random() < 0.06:
+            self._cut_all_power(rng)
+            return
         for _ in range(rng.choice((0, 0, 1, 1, 1, 2))):
             electable = [broker for broker in self._controller.isr if broker not in self.down]
             if electable and rng.random() < 0.6:
-                weights = [0.3 if broker == self._controller.leader else 1 for broker in electable]
+                # A leader that some broker still believes in is preferred, so that leadership often moves away and back.
+                believed = [known.leader for known in self._controller.known.values()]
+                weights = [0.3 if broker == self._controller.leader else 3 if broker in believed else 1 for broker in electable]
                 self._controller.elect(rng.choices(electable, weights)[0])
                 continue
             broker = rng.choice([self.observer.last_node, self._kafka.leader, *self.run.nodes])
@@ -145,6 +213,28 @@ class KafkaPlayer(Player):
             self.stop(broker, kind)
             if kind != "pause" and rng.random() < 0.75:
                 self.revive(broker)
+
+    def _take_turns(self, rng: random.Random) -> None:
+        """Lets several leaders in a row append records that no follower fetches, so that the logs diverge in several epochs."""
+        self._block(rng, {*self._blocked, *permutations(self.run.nodes, 2)})
+        for _ in range(rng.randint(2, 4)):
+            others = [broker for broker in self._controller.isr if broker != self._controller.leader and broker not in self.down]
+            if others:
+                self._kafka.move_leader(rng.choice(others))
+                self._kafka.produce(rng.randint(1, 3))
+                self.run.wait(10)
+
+    def _cut_all_power(self, rng: random.Random) -> None:
+        """Restarts all brokers after a power failure. The last one to return leads, and the others may have records that it has lost."""
+        if rng.random() < 0.7:
+            self._run_until_follower_commits(rng)
+        for broker in self.run.nodes:
+            self.revive(broker)
+            if rng.random() < 0.5:
+                self.run.nodes[broker].flush()
+            self.stop(broker, "power-off")
+        for broker in rng.sample(list(self.run.nodes), len(self.run.nodes)):
+            self.revive(broker)
 
     def _send_requests(self, rng: random.Random) -> None:
         """Produces to and consumes from each broker that acts as the leader, and sometimes another."""
@@ -155,7 +245,8 @@ class KafkaPlayer(Player):
                 self._kafka.consume(broker=broker, offset=max(0, len(self._checker.committed) - rng.randrange(3)))
 
     def _run_brokers(self, rng: random.Random) -> None:
-        if rng.random() < LONG_SHARES[self._checker.stage]:
+        is_undecided = bool(self._proposals_of(self._kafka.leader))
+        if rng.random() < (0.5 if is_undecided else LONG_SHARES[self._checker.stage]):
             if rng.random() < 0.3:
                 self._run_until_proposal()
             else:
@@ -171,6 +262,16 @@ class KafkaPlayer(Player):
             self.run.wait(20)
             self.run.wait_until(self._have_reachable_followers_caught_up, CATCH_UP_MS)
             self.run.wait(rng.choice((0, 30, 60, 110)))
+
+    def _run_until_follower_commits(self, rng: random.Random) -> None:
+        """Produces on a healthy network, and stops at the step in which a follower learns that a new record is committed."""
+        self._block(rng, set())
+        self.run.wait(20)
+        leader = self.run.nodes[self._kafka.leader]
+        followers = [node for node in self.run.nodes.values() if node is not leader]
+        end_offset = len(leader.log)
+        self._kafka.produce(rng.randint(1, 3))
+        self.run.wait_until(lambda: any(node.stored["high_watermark"] > end_offset for node in followers), CATCH_UP_MS)
 
     def _run_until_proposal(self) -> None:
         proposals = self._checker.evidence.proposals[self._controller.partition_epoch]

@@ -331,8 +331,9 @@ class RaftChecker(Checker):
         evidence = self._evidence
         term = node.stored["current_term"]
         if self.leaders.get(term) == node.id:
-            evidence.leader_heard(node.id, term, node.log, node.id, evidence.durable_logs[node.id])
-            evidence.leader_heard(node.id, term, node.log, int(message.sender), state.durable_logs)
+            leader_log = self._leader_logs[term]  # The node's own log is shorter if it has lost power since it led.
+            evidence.leader_heard(node.id, term, leader_log, node.id, evidence.durable_logs[node.id])
+            evidence.leader_heard(node.id, term, leader_log, int(message.sender), state.durable_logs)
         if message.type == "AppendEntries" and message.term >= term and _has_previous_entry(node.log, message):
             self._unanswered[node.id, message.sender] += 1
             last_new_index = message.prev_log_index + len(message.entries)
@@ -349,7 +350,7 @@ class RaftChecker(Checker):
             durable_logs = self._evidence.durable_logs[node.id]
             log = durable_logs[term]
             if self._is_elected(node, term):
-                self._evidence.leader_heard(node.id, term, log, node.id, durable_logs)
+                self._evidence.leader_heard(node.id, term, self._leader_logs.get(term, log), node.id, durable_logs)
             if log and log[-1][0] == term:
                 accepted = self._accepted[term]
                 accepted[node.id] = max(len(log), accepted.get(node.id, 0))

@@ -68,7 +68,7 @@ class CommitEvidence:
         majority = self._node_count // 2 + 1
         if len(indexes) >= majority:
             index = indexes[majority - 1]
-            if index and leader_log[index - 1][0] == term:
+            if 0 < index <= len(leader_log) and leader_log[index - 1][0] == term:
                 self.justify(leader, index)
         if len(indexes) == self._node_count:
             # Section 5.4.2 allows a leader to commit an entry of an earlier term that every server has.

@@ -7,9 +7,10 @@ copy of any earlier message at the moment when its receiver has changed.
 
 from __future__ import annotations
 
+import math
 import random
 from collections import defaultdict
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable, Mapping, Sequence
 from itertools import combinations
 
 from raftkafka.teaching.labs.projects.interface import CLIENT, Host, Message, sender_state_of
@@ -24,10 +25,16 @@ ELECTION_MS = 900
 """Long enough for a former leader to step down and time out, and for followers that ignore candidates while they have a leader."""
 REPAIR_MS = 1_000
 ROUND_TRIP_MS = 25
+WRITE_MS = 5
+"""By then, most commands have reached the leader, and few responses have."""
+HEARTBEAT_MS = 110
+"""Long enough for one heartbeat in nearly every design."""
 LATE_COPIES = 8
 
 
 class RaftPlayer(Player):
+    RECOVERY_SHARE = 0.35
+
     def __init__(self, run: ProjectRun, schedule: Schedule) -> None:
         super().__init__(run, schedule)
         self._links: set[Link] = set()
@@ -35,6 +42,9 @@ class RaftPlayer(Player):
         self._unreached: set[int] = set()
         """The voters that get no AppendEntries from the winner of the current election."""
         self._term_before_election = 0
+        self._delays_vote_requests = False
+        self._voters_need_timers = False
+        """Whether an election has succeeded only after the voters' short timers ran, as in a design that responds on a tick."""
         self._sent: dict[Host, dict[Hashable, list[Message]]] = defaultdict(dict)
         """The first and the last message of each kind, sender and term, by receiver."""
 
@@ -59,8 +69,9 @@ class RaftPlayer(Player):
         self.observer.listeners.append(send_copies_after_event)
         self._lead(rng)
         self.observer.listeners.remove(send_copies_after_event)
-        if rng.random() < 0.3:
-            self._deliver_late_copies(rng, rng.choice([*self._leaders(), *self.running_nodes()]))
+        if rng.random() < 0.35:
+            for node_id in rng.choices([*self._leaders(), *self.running_nodes()], k=2):
+                self._deliver_late_copies(rng, node_id)
             self.run.wait(ROUND_TRIP_MS)
 
     def measure_batches(self) -> None:
@@ -74,31 +85,38 @@ class RaftPlayer(Player):
         self.run.wait(200)
 
     def check_recovery(self, rng: random.Random) -> None:
-        majority = sorted(rng.sample(list(self.run.nodes), self._checker.majority))
-        for node_id in majority:
-            self.revive(node_id)
-        self._connect(_all_links(majority))
-        self.run.favour(None)
-        self._raft.await_leader(majority)
-        if self._checker.stage > 1:
-            self._raft.commit(majority)
+        self._demand_progress(rng, self._checker.leader() if rng.random() < 0.7 else None, [])
         self.run.note_network("search-heals")
         self._raft.finish()
 
-    def situation(self) -> Hashable:
+    def situation(self) -> Mapping[str, Hashable]:
         checker = self._checker
+        nodes = self.run.nodes
+        newest_term = max(node.stored["current_term"] for node in nodes.values())
+        election = len(nodes), len(checker.candidates[newest_term]), newest_term in checker.leaders, len(self._leaders()), bool(self.down)
         leader = checker.leader()
         if leader is None:
-            terms = {node.stored["current_term"] for node in self.run.nodes.values()}
-            return len(self.run.nodes), len(terms), len(checker.candidates[max(terms)]), bool(self.down)
-        log = self.run.nodes[leader].log
-        followers = {
-            (log_relation(node.log, log), node.id in self.observer.former_leaders) for node in self.run.nodes.values() if node.id != leader
-        }
+            return {"election": election}
+        log = nodes[leader].log
+        relations = frozenset(log_relation(node.log, log) for node in nodes.values() if node.id != leader)
         uncommitted_terms = {term for term, _ in log[len(checker.committed) :]}
         has_old_uncommitted = bool(uncommitted_terms - {checker.leading[leader]})
-        overwritten = self.observer.overwritten_leaders
-        return len(self.run.nodes), frozenset(followers), has_old_uncommitted, bool(overwritten), leader in overwritten
+        return {
+            "election": election,
+            "logs": (len(nodes), relations, has_old_uncommitted, len(log) > self.schedule.burst),
+            "memories": (self._memory_of(leader), max(self._memory_of(node_id) for node_id in nodes if node_id != leader)),
+        }
+
+    def _memory_of(self, node_id: int) -> int:
+        """Returns how wrong the memories of a former leader are, from 0 to 4. They are worst if another node has what it has lost."""
+        lost = self.observer.lost_as_leader.get(node_id)
+        if lost is None:
+            return 1 if node_id in self.observer.former_leaders else 0
+        is_shorter = len(self.run.nodes[node_id].log) < len(lost)
+        is_elsewhere = any(node.log[-1:] == lost[-1:] for node in self.run.nodes.values())
+        if not is_shorter:
+            return 2
+        return 4 if is_elsewhere else 3
 
     # Elections and replication
 
@@ -126,48 +144,109 @@ class RaftPlayer(Player):
         self._connect(_star(candidate, voters))
         self._unreached = set(voters) - set(followers)
         self._term_before_election = max(self._checker.leaders, default=0)
-        self.run.favour(candidate)
-        willing = set(voters) & set(self._willing_voters(candidate))
-        can_win = len(willing) + 1 >= self._checker.majority
-        has_won = self.run.wait_until(
-            lambda: self._checker.leading.get(candidate, 0) > self._term_before_election, ELECTION_MS if can_win else ELECTION_MS // 3
-        )
+        has_won = self._await_election(candidate, voters)
+        for node_id in self.running_nodes():
+            if node_id != candidate and node_id not in voters and rng.random() < 0.5:
+                self._deliver_newest_requests(rng, node_id)
         if has_won:
             self._replicate(rng, candidate, followers)
 
+    def _await_election(self, candidate: int, voters: list[int]) -> bool:
+        """Runs until a candidate has won or probably never will. Other timers wait if possible, so that they start no elections."""
+        willing = set(voters) & set(self._willing_voters(candidate))
+        can_win = len(willing) + 1 >= self._checker.majority
+
+        def has_won() -> bool:
+            return self._checker.leading.get(candidate, 0) > self._term_before_election
+
+        if not self._voters_need_timers:
+            self._run_timers_of(candidate, [])
+            if self.run.wait_until(has_won, ELECTION_MS if can_win else ELECTION_MS // 3) or not can_win:
+                return has_won()
+        self._run_timers_of(candidate, voters)
+        if self.run.wait_until(has_won, ELECTION_MS if can_win else ELECTION_MS // 3):
+            self._voters_need_timers = True
+        return has_won()
+
+    def _run_timers_of(self, favoured: int, others: list[int]) -> None:
+        """Lets all timers of one node fire, and the short timers of some others."""
+        self.run.favour(favoured, without_timers=set(self.run.nodes) - {favoured, *others})
+
     def _replicate(self, rng: random.Random, leader: int, followers: list[int]) -> None:
         """Gives a leader commands, and lets it reach some followers until they have caught up or something else has happened."""
-        unheard = {(follower, leader) for follower in followers if rng.random() < 0.12}
-        self._connect(_star(leader, followers) - unheard)
-        self.run.favour(leader)
+        is_doomed = len(followers) + 1 < self._checker.majority
+        unheard = [follower for follower in followers if rng.random() < 0.12]
+        self._connect(_star(leader, followers) - {(follower, leader) for follower in unheard})
+        self._run_timers_of(leader, [])
         if rng.random() < 0.15:
             self.run.wait(rng.choice((ROUND_TRIP_MS, 70)))
-        self._write(rng, leader)
-        self.run.wait(10)
+        self._write(rng, leader, is_doomed=is_doomed)
+        self.run.wait(WRITE_MS)
+        if rng.random() < (0.7 if leader in self.observer.lost_as_leader else 0.3):
+            self._deliver_old_responses(leader)
+        self.run.wait(WRITE_MS)
+        # A follower without timers keeps whatever it has put off, such as a sync or a response, until a later move.
+        with_timers = [follower for follower in followers if rng.random() < (0.55 if is_doomed else 0.85)]
+        self._run_timers_of(leader, with_timers)
         ending = rng.random()
         if ending < 0.15:
             self.run_steps(rng.randrange(12), 100)
         elif ending < 0.35:
             self.run_until_event(rng.choice((Event.APPEND, Event.TRUNCATION, Event.COMMIT)), 120)
         else:
-            nodes = self.run.nodes
-            heard = [follower for follower in followers if (follower, leader) not in unheard]
-            self.run.wait_until(
-                lambda: (
-                    leader not in self._checker.leading or all(nodes[follower].log[-1:] == nodes[leader].log[-1:] for follower in heard)
-                ),
-                REPAIR_MS,
-            )
+            self._await_repair(rng, leader, [follower for follower in with_timers if follower not in unheard])
             self.run.wait(rng.choice((ROUND_TRIP_MS, ROUND_TRIP_MS, 70, 120)))
 
+    def _await_repair(self, rng: random.Random, leader: int, followers: list[int]) -> None:
+        """Waits until some followers have a leader's log. If one seems stuck, the move may demand a commit that needs that follower."""
+        nodes = self.run.nodes
+
+        def lagging() -> list[int]:
+            if leader not in self._checker.leading:
+                return []
+            return [follower for follower in followers if nodes[follower].log[-1:] != nodes[leader].log[-1:]]
+
+        if not self.run.wait_until(lambda: not lagging(), REPAIR_MS) and rng.random() < 0.5:
+            self._demand_progress(rng, leader, lagging()[:1])
+
+    def _demand_progress(self, rng: random.Random, leader: int | None, members: list[int]) -> None:
+        """Connects a majority with these members, which must then commit. It tries to keep the leader, whose state is under test."""
+        nodes = self.run.nodes
+        first = [*members] if leader is None else [leader, *members]
+        others = rng.sample([node_id for node_id in nodes if node_id not in first], len(nodes) - len(first))
+        if leader is not None:
+            others.sort(key=lambda node_id: nodes[node_id].stored["current_term"] > nodes[leader].stored["current_term"])
+        majority = sorted([*first, *others][: self._checker.majority])
+        self.end_faults_on(majority)
+        self._connect(_all_links(majority))
+        if leader is not None:
+            self._run_timers_of(leader, [])
+            self.run.wait(HEARTBEAT_MS)
+        self.run.favour(None, without_timers=set(nodes) - set(majority))
+        self._raft.await_leader(majority)
+        if self._checker.stage > 1:
+            self._raft.commit(majority)
+
     def _compete(self, rng: random.Random) -> None:
-        """Lets two nodes become candidates before any request arrives, so that both often ask for the votes of the same term."""
-        running = self.running_nodes()
-        self._connect(set())
-        for candidate in rng.sample(running, min(2, len(running))):
-            self.run.favour(candidate)
-            self.run_until_event(Event.NEW_MESSAGE, ELECTION_MS // 2)
-        self._roam(rng, copies_for=running)
+        """Lets two nodes become candidates before any RequestVote arrives, so that both often ask for the votes of the same term."""
+        followers = [node_id for node_id in self.running_nodes() if node_id not in self._checker.leading] or self.running_nodes()
+        candidates = rng.sample(followers, min(2, len(followers)))
+        # A pre-vote must pass. The leader would not grant it, nor would the other candidate, which has a higher term by now.
+        voters = [node_id for node_id in self.running_nodes() if node_id not in (*candidates, self._checker.leader())]
+        for candidate in candidates:
+            self._connect(_star(candidate, voters))
+            self._delays_vote_requests = True
+            self._run_timers_of(candidate, voters if self._voters_need_timers else [])
+            self._await_candidacy(candidate)
+        self._roam(rng, copies_for=self.running_nodes())
+
+    def _await_candidacy(self, node_id: int) -> None:
+        node = self.run.nodes[node_id]
+        term_before = node.stored["current_term"]
+        candidates = self._checker.candidates
+        self.run.wait_until(
+            lambda: node.stored["current_term"] > term_before and node_id in candidates[node.stored["current_term"]], ELECTION_MS // 2
+        )
 
     def _roam(self, rng: random.Random, copies_for: Sequence[int] = ()) -> None:
         """Lets all timers run on a random network."""
@@ -179,17 +258,19 @@ class RaftPlayer(Player):
         self._connect(links)
         self.run.favour(None)
         for node_id in copies_for:
-            self._deliver_late_copies(rng, node_id)
+            self._deliver_newest_requests(rng, node_id)
         self._write(rng, rng.choice([*self._leaders(), *self.running_nodes()]))
         if rng.random() < 0.5:
             self.run_steps(rng.randrange(1, 20), 350)
         else:
             self.run.wait(rng.choice((50, 150, 350)))
 
-    def _write(self, rng: random.Random, node_id: int) -> None:
+    def _write(self, rng: random.Random, node_id: int, *, is_doomed: bool = False) -> None:
+        """Sends commands. A leader that cannot commit them gets more, so that a later leader can leave its log shorter than it was."""
         if self._checker.stage == 1:
             return
-        self._raft.write(node_id, self.write_count(rng, node_id))
+        extra = rng.choice((0, 2, 4)) if is_doomed else 0
+        self._raft.write(node_id, self.write_count(rng, node_id) + extra)
         if rng.random() < 0.2:
             self._raft.write(rng.choice([*self._leaders(), *self.running_nodes()]))
 
@@ -214,10 +295,7 @@ class RaftPlayer(Player):
             weight = 1.0 if len(willing) + 1 >= self._checker.majority else 0.12
             if node_id == self._checker.leader():
                 weight *= 0.1  # It becomes a candidate only after it has learned of a higher term.
-            if node_id in self.observer.former_leaders:
-                weight *= 2
-            if node_id in self.observer.overwritten_leaders:
-                weight *= 3
+            weight *= 2 ** self._memory_of(node_id)
             log = self.run.nodes[node_id].log
             if any(log_relation(other.log, log).startswith("diverged") for other in self.run.nodes.values()):
                 weight *= 2
@@ -235,16 +313,22 @@ class RaftPlayer(Player):
         return rng.sample(without_leaders if len(without_leaders) >= needed and rng.random() < 0.7 else willing, needed)
 
     def _choose_followers(self, rng: random.Random, leader: int) -> list[int]:
-        """Mostly returns one follower less than a commit needs, or just enough."""
+        """Mostly returns one follower less than a commit needs, or just enough. It prefers those whose logs have diverged."""
         others = [node_id for node_id in self.running_nodes() if node_id != leader]
         needed = self._checker.majority - 1
         count = rng.choice((0, needed - 1, needed - 1, needed, needed, needed, needed + 1, len(others)))
-        return rng.sample(others, min(count, len(others)))
+        log = self.run.nodes[leader].log
+        ranks = {other: rng.random() for other in others}
+        for other in others:
+            if log_relation(self.run.nodes[other].log, log).startswith("diverged"):
+                ranks[other] /= 3
+        return sorted(others, key=ranks.__getitem__)[:count]
 
     # The network and the machines
 
     def _connect(self, links: set[Link]) -> None:
         self._unreached = set()
+        self._delays_vote_requests = False
         if links != self._links:
             self._links = links
             self.run.note_network("search-connects", links=links_text(links))
@@ -255,7 +339,7 @@ class RaftPlayer(Player):
         key = message.sender, message_kind(message), sender_state_of(message).epoch
         copies = self._sent[target].setdefault(key, [message])
         copies[1:] = [message]
-        if (message.sender, target) not in self._links:
+        if (message.sender, target) not in self._links or (self._delays_vote_requests and message.type == "RequestVote"):
             return DROP
         is_from_winner = message.type == "AppendEntries" and message.term > self._term_before_election
         return DROP if is_from_winner and target in self._unreached else DELIVER
@@ -264,13 +348,30 @@ class RaftPlayer(Player):
         """Delivers some earlier messages to a node, whether or not they have arrived before. All are of one type, or of any."""
         term = self.run.nodes[node_id].stored["current_term"]
         messages = [message for copies in self._sent[node_id].values() for message in copies]
-        if rng.random() < 0.8:  # A higher term would mostly end what the move is about.
-            messages = [message for message in messages if sender_state_of(message).epoch <= term]
+        # A higher term would mostly end what the move is about.
+        lowest, highest = rng.choices([(0, term), (term, term), (term - 1, term + 1), (0, math.inf)], weights=(5, 3, 1, 1))[0]
+        messages = [message for message in messages if lowest <= sender_state_of(message).epoch <= highest]
         if messages and rng.random() < 0.6:
             message_type = rng.choice(messages).type
             messages = [message for message in messages if message.type == message_type]
         for message in rng.sample(messages, min(LATE_COPIES, len(messages))):
             self.run.deliver_copy(node_id, message)
+
+    def _deliver_old_responses(self, leader: int) -> None:
+        """Delivers the last message of each kind that each node sent to a leader in each of that leader's earlier terms."""
+        current_term = self.run.nodes[leader].stored["current_term"]
+        for copies in list(self._sent[leader].values()):
+            term = sender_state_of(copies[-1]).epoch
+            if term < current_term and self._checker.leaders.get(term) == leader:
+                self.run.deliver_copy(leader, copies[-1])
+
+    def _deliver_newest_requests(self, rng: random.Random, node_id: int) -> None:
+        """Delivers some of the requests for a node's vote that have the highest term."""
+        requests = [copies[-1] for copies in self._sent[node_id].values() if copies[-1].type == "RequestVote"]
+        newest_term = max((request.term for request in requests), default=0)
+        for request in requests:
+            if request.term == newest_term and rng.random() < 0.8:
+                self.run.deliver_copy(node_id, request)
 
     def _crash_and_restart(self, rng: random.Random) -> None:
         """Cuts the power of some nodes, mostly of the one that made the last step. Most of them restart at once."""

@@ -1,8 +1,9 @@
 """Chooses the schedules to play, within a budget of steps, and shrinks one that fails.
 
-A *feature* is a kind of step or a situation of the cluster. For each feature, the guide remembers the cheapest sequence of moves that has
-reached it. Most schedules replay the way to a rare feature and continue from there with new moves. The guide thereby reaches states that
-are several unlikely moves away, and the states that it prefers are those that are rare in this student's design.
+A *feature* is a kind of step, or a value of one aspect of the cluster's state, such as how the logs differ. For each feature, the guide
+remembers the cheapest sequence of moves that has reached it. Most schedules pick an aspect, replay the way to one of its rare features, and
+continue from there with new moves. The guide thereby reaches states that are several unlikely moves away, and the states that it prefers
+are those that are rare in this student's design.
 
 Invariant: the schedules depend only on the student's file and the seed. A larger budget plays the same schedules first.
 """
@@ -18,10 +19,10 @@ from raftkafka.teaching.labs.projects.run import ProjectRun
 from raftkafka.teaching.labs.projects.search.player import Player
 from raftkafka.teaching.labs.projects.search.schedule import MAX_BURST, MAX_MOVES, MOVE_COUNT, Schedule
 
-FRESH_SHARE = 0.3
+FRESH_SHARE = 0.2
 """The share of schedules that start from nothing."""
 FRESH_MOVES = 12
-EXTRA_MOVES = 6
+EXTRA_MOVES = 5
 """How many new moves follow the way to a rare feature."""
 BURSTS = (6, 6, 12, 25)
 """The sizes of large writes for a design that sends all missing entries at once."""
@@ -47,7 +48,8 @@ class Guide:
         self.steps = 0
         self._play = play
         self._rng = random.Random(seed)
-        self._features: dict[Hashable, _Feature] = {}
+        self._features: dict[str, dict[Hashable, _Feature]] = {}
+        """The features of each aspect."""
         self._bursts: tuple[int, ...] = BURSTS
 
     def runs(self, budget: int, *, has_writes: bool) -> Iterator[tuple[Schedule, ProjectRun]]:
@@ -70,7 +72,8 @@ class Guide:
     def _next_schedule(self) -> tuple[Schedule, int]:
         """Returns a schedule, and how many of its moves were played before."""
         rng = self._rng
-        starts = [feature for feature in self._features.values() if len(feature.schedule.moves) + EXTRA_MOVES <= MAX_MOVES]
+        features = rng.choice(list(self._features.values())) if self._features else {}
+        starts = [feature for feature in features.values() if len(feature.schedule.moves) + EXTRA_MOVES <= MAX_MOVES]
         if not starts or rng.random() < FRESH_SHARE:
             return Schedule(seed=rng.randrange(1, 1000), burst=rng.choice(self._bursts), moves=self._new_moves(FRESH_MOVES)), 0
         (start,) = rng.choices(starts, weights=[1 / (feature.visits**2 * feature.cost) for feature in starts])
@@ -90,16 +93,18 @@ class Guide:
             played += 1
             if played > replayed_moves:
                 way = attrs.evolve(schedule, moves=schedule.moves[:played])
-                for key in (player.situation(), *player.observer.signatures):
-                    self._reached(key, way, player.run.cost + 1)
+                for aspect, value in player.situation().items():
+                    self._reached(aspect, value, way, player.run.cost + 1)
+                for signature in player.observer.signatures:
+                    self._reached("steps", signature, way, player.run.cost + 1)
             player.observer.signatures.clear()
 
         run, _ = self._play(schedule, record)
         self.steps += run.cost + 1
         return run
 
-    def _reached(self, key: Hashable, way: Schedule, cost: int) -> None:
-        feature = self._features.setdefault(key, _Feature(way, cost))
+    def _reached(self, aspect: str, value: Hashable, way: Schedule, cost: int) -> None:
+        feature = self._features.setdefault(aspect, {}).setdefault(value, _Feature(way, cost))
         feature.visits += 1
         if cost < feature.cost:
             feature.schedule = way

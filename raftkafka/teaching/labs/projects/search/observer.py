@@ -48,8 +48,8 @@ class Observer:
         self.largest_batch = 0
         """The most entries that a node has appended for one message."""
         self.former_leaders: set[int] = set()
-        self.overwritten_leaders: set[int] = set()
-        """The nodes that have truncated their log since they first led. What they remember of that time may now be wrong."""
+        self.lost_as_leader: dict[int, list[Entry]] = {}
+        """The log that a former leader had before its last truncation. What it remembers of its followers may now be wrong."""
         self._checker = checker
         self._standings: dict[int, Standing] = {}
         self._logs: dict[int, list[Entry]] = {}
@@ -117,7 +117,7 @@ class Observer:
         if kept < len(log_before):
             events.append(Event.TRUNCATION)
             if node.id in self.former_leaders:
-                self.overwritten_leaders.add(node.id)
+                self.lost_as_leader[node.id] = log_before
         if kept < len(node.log):
             events.append(Event.APPEND)
             if node.handling is not None and node.handling.sender != CLIENT:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Hashable, Iterable, Sequence
+from collections.abc import Callable, Hashable, Iterable, Mapping
 from typing import ClassVar
 
 from raftkafka.base.texts import joined, phrase
@@ -29,8 +29,8 @@ HOLD_MOVES = 5
 class Player:
     """Plays the moves of one schedule. A project's subclass starts the nodes, and defines what a move does."""
 
-    RELEASE_EVENTS: ClassVar[Sequence[Event]] = tuple(Event)
-    """The events that can end a hold."""
+    RECOVERY_SHARE: ClassVar[float]
+    """The share of schedules that end with a check of progress, which costs as much as several moves."""
 
     def __init__(self, run: ProjectRun, schedule: Schedule) -> None:
         self.run = run
@@ -61,8 +61,8 @@ class Player:
         """Ends the faults, and fails the run unless the nodes make progress again."""
         raise NotImplementedError
 
-    def situation(self) -> Hashable:
-        """Returns a summary of the cluster's state that is the same for all states that are alike."""
+    def situation(self) -> Mapping[str, Hashable]:
+        """Returns a few aspects of the cluster's state. Each has the same value for all states that are alike in that respect."""
         raise NotImplementedError
 
     # For the guide
@@ -78,11 +78,8 @@ class Player:
             self._end_holds(self._move_count)
             self.make_move(random.Random(move))
             after_move(self)
-        rng = random.Random(self.schedule.moves[-1])
-        if self.schedule.moves[-1] % 3 == 0:  # Recovery costs as much as several moves, so only some schedules check it.
-            self._end_holds(self._move_count + HOLD_MOVES)
-            longest_log = max(len(node.log) for node in self.run.nodes.values())
-            self.run.extra_patience_ms = PATIENCE_PER_ENTRY_MS * longest_log
+        rng = random.Random(f"recovery/{self.schedule.moves[-1]}")
+        if rng.random() < self.RECOVERY_SHARE:
             self.check_recovery(rng)
 
     # The parts of moves
@@ -100,7 +97,7 @@ class Player:
         if not self.observer.message_types:
             return
         message_type = rng.choice(list(self.observer.message_types))
-        event = rng.choice(self.RELEASE_EVENTS)
+        event = rng.choice(list(Event))
         is_inbound = rng.random() < 0.5
         name = name_of(node_id)
         involved = {name}
@@ -139,6 +136,14 @@ class Player:
         """Restarts or resumes a node."""
         if node_id in self.down:
             self.run.end(self.down.pop(node_id))
+
+    def end_faults_on(self, node_ids: Iterable[int]) -> None:
+        """Prepares a check of progress: revives these nodes, ends the holds, and allows time for the repair of the logs."""
+        self._end_holds(self._move_count + HOLD_MOVES)
+        for node_id in node_ids:
+            self.revive(node_id)
+        longest_log = max(len(node.log) for node in self.run.nodes.values())
+        self.run.extra_patience_ms = PATIENCE_PER_ENTRY_MS * longest_log
 
     def run_until_event(self, event: Event, timeout_ms: int) -> None:
         """Runs until a step of any node has this event."""

@@ -24,6 +24,7 @@ from raftkafka.teaching.labs.projects.interface import CLIENT, CONTROLLER, Host,
 from raftkafka.teaching.labs.projects.node import Node
 from raftkafka.teaching.labs.projects.process import Process, Watcher, deliver
 from raftkafka.teaching.labs.projects.recorder import OUTPUT, Recorder
+from raftkafka.teaching.labs.projects.search.storms import StormDetector
 from raftkafka.teaching.labs.solution import SolutionError, StudentCode, UsageError
 
 NETWORK = NetworkSettings(min_delay_us=2_000, mean_extra_delay_us=1_500)
@@ -97,6 +98,7 @@ class ProjectRun:
         self._held: list[tuple[Host, Message, Callable[[], None]]] = []
         self._active_faults: list[tuple[Fault, Callable[[], None]]] = []
         self._unreliable = 0
+        self._storm_detector: StormDetector | None = None
         self._steps = self._requests = 0
         self.world.checks.append(self._stop_if_over)
 
@@ -137,9 +139,11 @@ class ProjectRun:
     def count_step(self, node: int) -> None:
         self._steps += 1
         self.cost += 1
+        if self._steps == MAX_STEPS // 2 and self.watcher is not None:
+            self._storm_detector = StormDetector(self.world.now_us)
         if self._steps > MAX_STEPS:
-            if self.watcher is not None:
-                self.is_over = True  # The search makes long logs, for which a correct but wasteful design may need any number of steps.
+            if self._storm_detector is not None and not self._storm_detector.is_storm(self.world.now_us):
+                self.is_over = True  # The schedule ends without a verdict.
             node, text = self.checker.cause_of_storm() or (node, phrase("projects.too-many-steps", steps=f"{MAX_STEPS:,}"))
             self._end(node, "too-many-steps", PROGRESS, text)
             if self.code.running_line():
@@ -165,6 +169,8 @@ class ProjectRun:
         """Sends a message, unless the case's rule or an unreliable network decides otherwise."""
         if self.watcher is not None:
             self.watcher.sent(message)
+        if self._storm_detector is not None:
+            self._storm_detector.sent(target, message)
         delays_ms = self.rule(target, message)
         if self._unreliable and message.sender != CLIENT:
             chance = self._rng.random()

@@ -293,7 +293,7 @@ KAFKA_REPLICATION = Project(
         ),
         Stage(
             points=35,
-            search_steps_per_seed=7_000,
+            search_steps_per_seed=6_000,
             fault_kinds=_NETWORK_FAULTS,
             cases=(
                 Case("idle-partition", idle_partition),
@@ -306,7 +306,7 @@ KAFKA_REPLICATION = Project(
         ),
         Stage(
             points=35,
-            search_steps_per_seed=10_000,
+            search_steps_per_seed=14_000,
             fault_kinds=("kill", "power-off", "pause", "isolate", "cut-one-way", "slow-network"),
             cases=(
                 Case("leader-crashes", leader_crashes),

@@ -317,7 +317,7 @@ RAFT = Project(
         ),
         Stage(
             points=45,
-            search_steps_per_seed=10_000,
+            search_steps_per_seed=12_000,
             fault_kinds=_NETWORK_FAULTS,
             cases=(
                 Case("many-commands", many_commands),
@@ -331,7 +331,7 @@ RAFT = Project(
         ),
         Stage(
             points=25,
-            search_steps_per_seed=7_000,
+            search_steps_per_seed=10_000,
             fault_kinds=("power-off", "power-off", "power-off", "isolate", "cut", "slow-network"),
             cases=(
                 Case("all-lose-power", all_lose_power),

@@ -10,4 +10,5 @@ Read the modules in this order:
 2. `observer`: what the search sees of each step.
 3. `player`: the parts of a move that both projects share. `raft/moves.py` and `kafka/moves.py` add the rest.
 4. `guide`: which schedule to play next, the budget, and the shrinking.
+5. `storms`: what it means when a schedule needs too many steps.
 """

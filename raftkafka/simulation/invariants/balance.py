@@ -32,7 +32,7 @@ def leaders_move_inside_the_isr(name: str, before: PartitionRegistration, after:
 def live_leader_is_replaced(
     name: str, before: PartitionRegistration, after: PartitionRegistration, brokers: Mapping[NodeId, BrokerRegistration]
 ) -> Breach | None:
-    """A live, in-sync leader is never removed without a replacement.
+    """If a leader is running and in sync, the controller takes the leadership away from it only by giving it to another replica.
 
     A leadership move therefore never leaves a partition without a leader.
 
@@ -47,7 +47,8 @@ def live_leader_is_replaced(
 
 @invariant("B3", "move-cooldown")
 def move_cooldown(name: str, elapsed_ms: int, cooldown_ms: int) -> Breach | None:
-    """A controller waits for leader.rebalance.load.cooldown.ms between two load-based leadership moves of the same partition.
+    """After a controller has moved a partition's leadership because of load, it waits for leader.rebalance.load.cooldown.ms before it moves
+    that leadership for load again.
 
     Hazard: leadership oscillates, and clients must rediscover the leader each time.
     Source: docs/operate/balancing.md.
@@ -61,7 +62,7 @@ def move_cooldown(name: str, elapsed_ms: int, cooldown_ms: int) -> Breach | None
 
 @invariant("B4", "rounds-are-bounded")
 def rounds_are_bounded(node_id: NodeId, moves: int, most: int) -> Breach | None:
-    """One balancing round makes at most leader.rebalance.load.moves.max load-based leadership moves.
+    """In one balancing round, the controller moves at most leader.rebalance.load.moves.max leaderships because of load.
 
     Hazard: a briefly inaccurate load measurement disrupts all clients at once.
     Source: docs/operate/balancing.md.
@@ -73,7 +74,7 @@ def rounds_are_bounded(node_id: NodeId, moves: int, most: int) -> Breach | None:
 
 @invariant("B5", "balance-converges")
 def balance_converges(moves: int, most: int, idle_ms: int, wanted_ms: int) -> Breach | None:
-    """Under a steady load and without faults, load balancing converges after a bounded number of moves.
+    """If the load is steady and there are no faults, the balancer stops moving leaderships after a limited number of moves.
 
     Hazard: leadership keeps moving although the load does not change.
     Source: docs/operate/balancing.md.

@@ -42,7 +42,7 @@ def offsets_keep_their_records(where: str, offset: int, before: str, found: str,
 
 @invariant("K3", "clean-below-high-watermark")
 def clean_below_high_watermark(view: ReplicaView, clean_end_offset: int, memory: PartitionMemory) -> Breach | None:
-    """The cleaner compacts only committed records, and only committed records supersede older ones.
+    """The log cleaner compacts only committed records. It removes a record in favour of a newer one only if the newer one is committed.
 
     Hazard: a record is removed in favour of a newer one that is truncated after an election.
     Source: Kafka's LogCleanerManager (the first uncleanable offset).
@@ -83,7 +83,8 @@ def cleaning_keeps_batch_offsets(view: ReplicaView, new: Sequence[Batch], memory
 
 @invariant("K5", "committed-value-of-each-key")
 def committed_value_of_each_key(where: str, key: bytes | None, found: str, expected: str, *, is_right: bool) -> Breach | None:
-    """A `read_committed` consumer of a compacted log ends with the committed value of every key, and reads no aborted record.
+    """When a `read_committed` consumer has read a compacted log to its end, it has the last committed value of every key, and has received
+    no aborted record.
 
     It is checked on every replica after each round of the cleaner and after each restart, and by a client at the end of the run.
 

@@ -8,7 +8,8 @@ from raftkafka.simulation.invariants.registry import Breach, invariant
 
 @invariant("F1", "no-flapping")
 def no_flapping(node_id: int, fencing_count: int, why: str) -> Breach | None:
-    """While the same connections are refused and nothing else fails, a live broker is fenced at most once.
+    """If a running broker is affected only by connections that are refused, the controller fences it at most once for as long as that fault
+    stays the same.
 
     Hazard: every refused connection fences the broker and every heartbeat unfences it, so leaders and ISRs change several times a second.
     Source: Chandra and Toueg, Unreliable Failure Detectors (JACM 1996), eventual accuracy.
@@ -22,7 +23,8 @@ def no_flapping(node_id: int, fencing_count: int, why: str) -> Breach | None:
 
 @invariant("F2", "shared-stalls-do-not-fence")
 def shared_stalls_do_not_fence(node_id: int, why: str, *, only_shared_stalls: bool) -> Breach | None:
-    """No broker is fenced because all nodes stalled at once; in particular, a single node never fences itself.
+    """The controller fences no broker merely because all nodes stalled at the same time. In particular, the only node of a cluster never
+    fences itself.
 
     Hazard: the controller counts its own stall as the silence of a broker, and takes healthy partitions offline.
     Source: Dadgar et al., Lifeguard: Local Health Awareness for More Accurate Failure Detection (2018).
@@ -34,7 +36,8 @@ def shared_stalls_do_not_fence(node_id: int, why: str, *, only_shared_stalls: bo
 
 @invariant("F3", "stable-without-faults")
 def stable_without_faults(who: str, event: str, settled_for_ms: int) -> Breach | None:
-    """Once a cluster without faults has settled, it has no fencing, no election and no session lapse, even over slow links.
+    """Once the timeouts of a cluster without faults have adapted, no broker is fenced, no controller is elected and no session lapses, even
+    if the network is slow.
 
     Hazard: timeouts that suit a single machine make a cluster that spans continents fail over continuously.
     Source: the Raft paper, 5.6 (the election timeout must be much longer than a round trip).
@@ -46,7 +49,7 @@ def stable_without_faults(who: str, event: str, settled_for_ms: int) -> Breach |
 
 @invariant("F4", "controller-is-elected")
 def controller_is_elected(election_count: int, waited_ms: int) -> Breach | None:
-    """A new cluster elects a controller in bounded time, even on slow disks.
+    """A new cluster elects a controller within a time limit, even if its disks are slow.
 
     Hazard: candidates give up before the voters have made their votes durable, and start another epoch every time.
     Source: the Raft paper, 5.6; Dwork, Lynch and Stockmeyer, Consensus in the Presence of Partial Synchrony (JACM 1988).
@@ -71,7 +74,8 @@ def fenced_leaders_stop(where: str, node_id: int, *, fenced_for_ms: int, session
 
 @invariant("F6", "dead-members-leave")
 def dead_members_leave(group_id: str, *, silent_ms: int, limit_ms: int) -> Breach | None:
-    """While its coordinator stays the same, a silent member leaves its group after its session timeout, not counting stalls.
+    """If a member stops sending heartbeats, the coordinator removes it from its group after its session timeout. This holds while the
+    coordinator stays the same, and the time in which a node is stalled does not count.
 
     Hazard: every lapse of the broker's session restarts the member's timer, and no member consumes the dead member's partitions.
     Source: KIP-62 and KIP-848 (session timeouts).
@@ -85,7 +89,8 @@ def dead_members_leave(group_id: str, *, silent_ms: int, limit_ms: int) -> Breac
 
 @invariant("F7", "abandoned-transactions-end")
 def abandoned_transactions_end(transactional_id: str, *, silent_ms: int, limit_ms: int) -> Breach | None:
-    """While its coordinator stays the same, an abandoned transaction ends at the first check after its timeout, not counting stalls.
+    """If a producer abandons a transaction, the coordinator ends it at its first periodic check after the transaction's timeout. This holds
+    while the coordinator stays the same, and the time in which a node is stalled does not count.
 
     Hazard: every lapse of the broker's session postpones the check, and read_committed consumers wait for ever.
     Source: KIP-98 (transaction.timeout.ms).

@@ -41,7 +41,8 @@ def one_owner(group_id: str, generation: int, assignments: Mapping[str, Assignme
 
 @invariant("C1a", "one-holder")
 def one_holder(group_id: str, epoch: int, held: Mapping[str, Sequence[PartitionKey]]) -> Breach | None:
-    """In a KIP-848 consumer group, a partition has a single owner until that member acknowledges its revocation.
+    """In a group with the consumer protocol (KIP-848), a partition gets a new owner only after the previous owner has confirmed that it
+    gave the partition up, or is no longer a member.
 
     Hazard: two consumers process the same records.
     Source: KIP-848; KAFKA-16147.
@@ -58,7 +59,8 @@ def one_holder(group_id: str, epoch: int, held: Mapping[str, Sequence[PartitionK
 
 @invariant("C2", "stale-commits-refused")
 def stale_commits_rejected(generation: int, newest: int, text: str) -> Breach | None:
-    """The coordinator rejects an offset commit from an earlier generation once a later generation has started.
+    """Once a new generation of a group has started, the coordinator rejects an offset commit that a member sends with an earlier
+    generation.
 
     `newest` is the latest generation for which any member had received its assignment when the commit was sent.
 
@@ -93,7 +95,7 @@ def served_offset_is_committed(key: str, offset: int, committed: Mapping[int, in
 
 @invariant("T11b", "served-offset-is-current")
 def served_offset_is_current(key: str, offset: int, committed: Mapping[int, int], commits_at_request: int) -> Breach | None:
-    """OffsetFetch never returns an offset that was overwritten before the request was sent.
+    """OffsetFetch never returns an offset that a newer commit had already replaced when the client sent the request.
 
     `committed` maps each offset to the number of its latest commit. `commits_at_request` is the commit count when the request was sent.
 
@@ -113,7 +115,8 @@ def served_offset_is_current(key: str, offset: int, committed: Mapping[int, int]
 
 @invariant("C2b", "lost-partitions-are-not-committed")
 def lost_partitions_are_not_committed(lost: Sequence[str], text: str) -> Breach | None:
-    """In a KIP-848 consumer group, a member cannot commit an offset for a partition that it lost before sending the request.
+    """In a group with the consumer protocol (KIP-848), a member cannot commit an offset for a partition that it no longer owned when it
+    sent the request.
 
     `lost` lists the partitions of an accepted commit that the member did not own, according to the committed log, when it sent the request.
 
@@ -127,7 +130,7 @@ def lost_partitions_are_not_committed(lost: Sequence[str], text: str) -> Breach 
 
 @invariant("C3", "generation-monotonic")
 def generation_monotonic(group_id: str, before: GroupMetadata | None, after: GroupMetadata) -> Breach | None:
-    """In the committed log, a group's generation never decreases while the group exists.
+    """In the committed records of `__consumer_offsets`, a group's generation never decreases while the group exists.
 
     Hazard: a member of an old generation is mistaken for a current member.
     Source: Kafka's classic group protocol.

@@ -28,8 +28,8 @@ def text_of(registration: PartitionRegistration | None) -> str:
 def isr_and_elr_well_formed(
     name: str, registration: PartitionRegistration, brokers: Mapping[NodeId, BrokerRegistration], min_isr: int
 ) -> Breach | None:
-    """The ISR and the ELR are disjoint subsets of the replicas. The ELR is empty if the ISR has min.insync.replicas members. The ISR
-    contains the leader, if there is one, and no fenced broker.
+    """Every member of the ISR or the ELR is a replica of the partition, and no replica is in both. The ELR is empty if the ISR has at least
+    min.insync.replicas members. The ISR contains the leader, if there is one, and no fenced broker.
 
     Hazard: the controller elects, or the leader waits for, an unavailable broker.
     Source: KIP-841, KIP-966.
@@ -82,8 +82,8 @@ def unclean_exclusion(name: str, process: ProcessMemory, registration: Partition
 
 @invariant("D10", "epochs-monotonic")
 def partition_epochs_monotonic(name: str, before: PartitionRegistration, after: PartitionRegistration) -> Breach | None:
-    """In the metadata, leader epochs and partition epochs never decrease. A leader change increases the leader epoch, and a leader epoch
-    change increases the partition epoch.
+    """In the metadata, leader epochs and partition epochs never decrease. When the leader changes, the leader epoch increases. When the
+    leader epoch changes, the partition epoch increases.
 
     Hazard: writes from a deposed leader are accepted.
     Source: KIP-101, KIP-497.
@@ -104,7 +104,7 @@ def partition_epochs_monotonic(name: str, before: PartitionRegistration, after: 
 
 @invariant("D10a", "broker-epochs-monotonic")
 def broker_epochs_monotonic(node_id: NodeId, before: BrokerRegistration, after: BrokerRegistration) -> Breach | None:
-    """A broker epoch never decreases, and it increases when a new process registers.
+    """A broker's epoch never decreases, and it increases when a new process of that broker registers with the controller.
 
     Hazard: an earlier process of a broker is mistaken for the current one.
     Source: KIP-631, KIP-903.
@@ -119,7 +119,7 @@ def broker_epochs_monotonic(node_id: NodeId, before: BrokerRegistration, after: 
 
 @invariant("D10b", "replica-epochs-monotonic")
 def replica_epochs_monotonic(before: ReplicaView, after: ReplicaView) -> Breach | None:
-    """Within one process, a replica's leader epoch and partition epoch never decrease.
+    """A replica's leader epoch and partition epoch never decrease while its broker's process keeps running.
 
     Hazard: a broker resumes a role that it has lost.
     Source: KIP-101, KIP-497.
@@ -133,8 +133,8 @@ def replica_epochs_monotonic(before: ReplicaView, after: ReplicaView) -> Breach 
 def elr_keeps_min_isr(
     name: str, before: PartitionRegistration, after: PartitionRegistration, min_isr: int, restarted: Mapping[NodeId, bool]
 ) -> Breach | None:
-    """The ISR and the ELR together shrink below min.insync.replicas only when members restart uncleanly, are unregistered or are reassigned
-    away. If both are empty, the last known leader is recorded.
+    """The ISR and the ELR together keep at least min.insync.replicas members, unless a member restarts after an unclean shutdown, is
+    unregistered, or is removed by a reassignment. If both are empty, the metadata records the last known leader.
 
     Vanlightly's specification records min.insync.replicas members in that case, while Apache Kafka 4.x and this project record only the
     last leader. Only single changes are checked: a node that is catching up may apply several at once, and an earlier one may have removed
@@ -162,7 +162,8 @@ def elr_keeps_min_isr(
 
 @invariant("R1", "removal-keeps-min-isr")
 def removal_keeps_min_isr(name: str, before: PartitionRegistration, after: PartitionRegistration, min_isr: int) -> Breach | None:
-    """A replica that holds all committed records is removed only if min.insync.replicas remaining replicas also hold them.
+    """A reassignment removes a replica that has all committed records only if at least min.insync.replicas of the remaining replicas have
+    them too. If fewer replicas remain, all of them must have these records.
 
     Like D14, this is checked only for single changes.
 
@@ -181,7 +182,8 @@ def removal_keeps_min_isr(name: str, before: PartitionRegistration, after: Parti
 
 @invariant("R2", "reassignment-well-formed")
 def reassignment_well_formed(name: str, registration: PartitionRegistration) -> Breach | None:
-    """The replica list has no duplicates. The adding and removing replicas are disjoint subsets of it, and at least one replica stays.
+    """A partition's replica list names no broker twice. It includes the replicas that a reassignment is adding and those that it is
+    removing. No replica is both added and removed, and at least one replica is not removed.
 
     Hazard: a reassignment never completes, or leaves no replica.
     Source: KIP-455; Apache Kafka's PartitionReassignmentReplicas.
@@ -195,7 +197,8 @@ def reassignment_well_formed(name: str, registration: PartitionRegistration) -> 
 
 @invariant("E1", "nothing-refers-to-a-removed-broker")
 def nothing_refers_to_a_removed_broker(node_id: NodeId, image: MetadataImage, voters: Sequence[NodeId]) -> Breach | None:
-    """A broker that has been drained, stopped and unregistered hosts no replica and is not a voter.
+    """After a broker's replicas have been moved away and the broker has been stopped and unregistered, the metadata lists it neither as a
+    replica nor as a voter.
 
     Hazard: a partition waits for a replica that never returns, or the quorum loses its majority.
     Source: KIP-455, KIP-853; Kafka's operations guide (decommissioning brokers).

@@ -45,7 +45,7 @@ def sequences_follow(where: str, before: LastWrite, header: BatchHeader) -> Brea
 
 @invariant("T2", "producer-epoch-monotonic")
 def producer_epoch_monotonic(where: str, before: LastWrite, header: BatchHeader) -> Breach | None:
-    """After a producer's epoch is bumped, no batch or marker with an older epoch is committed.
+    """After a producer's epoch has increased, no batch or marker with an older epoch of that producer is committed.
 
     Hazard: a zombie producer keeps writing alongside its replacement.
     Source: KIP-98, KIP-360.
@@ -64,7 +64,7 @@ def producer_epoch_monotonic(where: str, before: LastWrite, header: BatchHeader)
 
 @invariant("T3", "new-producers-begin-at-zero")
 def new_producers_begin_at_zero(where: str, header: BatchHeader) -> Breach | None:
-    """If a producer bumps its epoch for each transaction, its first batch in a partition has sequence number 0.
+    """If a producer gets a new epoch for each transaction, its first batch in a partition has sequence number 0.
 
     A producer that keeps its epoch may have had its state expired, and may continue with any sequence number.
 
@@ -85,7 +85,7 @@ def new_producers_begin_at_zero(where: str, header: BatchHeader) -> Breach | Non
 
 @invariant("T5", "coordinator-epoch-monotonic")
 def coordinator_epoch_monotonic(where: str, before: LastWrite, header: BatchHeader, coordinator_epoch: int) -> Breach | None:
-    """The coordinator epoch in a producer's transaction markers never decreases.
+    """A transaction marker never has a lower coordinator epoch than the previous marker of the same producer in that partition.
 
     Hazard: a delayed marker from a deposed coordinator ends a transaction that the new coordinator started.
     Source: KIP-98.

@@ -40,7 +40,8 @@ def election_safety(view: RaftView, memory: RaftMemory) -> Breach | None:
 
 @invariant("Q2", "log-matching")
 def log_matching(view: RaftView, entries: Sequence[Entry], previous_epoch: int, memory: RaftMemory) -> Breach | None:
-    """If two logs have an entry with the same offset and epoch, the entries are identical and the preceding entries have the same epoch.
+    """If two logs have an entry with the same offset and epoch, those two entries are identical. The entries just before them also have the
+    same epoch as each other.
 
     An entry is checked once it has been durable on any node.
 
@@ -76,7 +77,7 @@ def leader_completeness(view: RaftView, log: RaftLog, memory: RaftMemory) -> Bre
 
 @invariant("Q5", "epoch-monotonic")
 def epoch_monotonic(before: tuple[int, NodeId | None], view: RaftView) -> Breach | None:
-    """A node's epoch never decreases, and its durable epoch survives a restart.
+    """A node's epoch never decreases. After a restart, the node has at least the epoch that it had made durable.
 
     Hazard: a node votes twice, or follows a deposed leader.
     Source: the Raft paper, 5.1.
@@ -92,7 +93,7 @@ def epoch_monotonic(before: tuple[int, NodeId | None], view: RaftView) -> Breach
 
 @invariant("Q6", "high-watermark-monotonic")
 def high_watermark_monotonic(before: RaftView, view: RaftView) -> Breach | None:
-    """Within one process, the high watermark never decreases.
+    """A node's high watermark never decreases while its process keeps running.
 
     Hazard: an entry is applied twice.
     Source: Kafka's RaftEventSimulationTest.
@@ -169,7 +170,8 @@ def committed_never_changes(view: RaftView, entries: Sequence[Entry], memory: Ra
 
 @invariant("Q9", "snapshot-at-log-start")
 def snapshot_at_log_start(view: RaftView, log: RaftLog, snapshot_end: int | None) -> Breach | None:
-    """A log that does not start at offset 0 starts where the node's snapshot ends, and a snapshot contains only committed entries.
+    """If a node's log does not start at offset 0, it starts at the offset where the node's snapshot ends. A snapshot contains only
+    committed entries.
 
     Hazard: there is a gap that no node can fill, or an uncommitted entry becomes permanent in a snapshot.
     Source: KIP-630.
@@ -195,7 +197,7 @@ def leader_appends_only(before: RaftView, view: RaftView) -> Breach | None:
 
 @invariant("Q11", "one-durable-vote")
 def one_durable_vote(candidate: RaftView, voter: Voter, memory: RaftMemory) -> Breach | None:
-    """A candidate counts a vote only if it is durable and is the voter's only vote in that epoch.
+    """A candidate counts a vote only if the voter has made that vote durable, and has voted for no other candidate in that epoch.
 
     The vote must be durable on the disk that identifies the voter.
 
@@ -239,7 +241,7 @@ def elected_by_durable_votes(view: RaftView, memory: RaftMemory) -> Breach | Non
 
 @invariant("Q12", "commit-own-epoch")
 def commit_own_epoch(before: RaftView, view: RaftView) -> Breach | None:
-    """A leader advances its high watermark only when that commits an entry of its own epoch.
+    """A leader advances its high watermark only if at least one entry of its own epoch is then committed.
 
     Hazard: an entry from an older epoch is considered committed because a majority has it, and a later leader overwrites it.
     Source: the Raft paper, 5.4.2 and figure 8.
@@ -273,7 +275,7 @@ def vote_for_the_up_to_date(voter: RaftView, memory: RaftMemory) -> Breach | Non
 
 @invariant("Q13a", "no-votes-while-a-leader-lives")
 def no_votes_while_a_leader_lives(before: RaftView, view: RaftView, now_ms: int, patience_ms: int, memory: RaftMemory) -> Breach | None:
-    """A follower that has recently heard from its leader grants no votes, except during a leadership transfer.
+    """A follower that has recently heard from its leader votes for no candidate, unless a leader is handing over its leadership.
 
     The transfer is started by the leader of the preceding epoch, which may be newer than the last leader that the follower heard from.
 
@@ -292,7 +294,8 @@ def no_votes_while_a_leader_lives(before: RaftView, view: RaftView, now_ms: int,
 
 @invariant("Q14", "pre-vote")
 def pre_vote(before: RaftView, view: RaftView, memory: RaftMemory) -> Breach | None:
-    """A node starts an election only after a pre-vote or a leadership transfer, and a pre-vote does not increase the epoch.
+    """A node starts an election only after it has won a pre-vote, or when a leader hands the leadership over to it. A pre-vote does not
+    increase the epoch.
 
     Hazard: an isolated node keeps increasing its epoch, and deposes a healthy leader when it reconnects.
     Source: the thesis, 9.6; KIP-996.
@@ -332,7 +335,8 @@ def check_quorum(view: RaftView, heard_ms: Sequence[int], now_ms: int, timeout_m
 
 @invariant("Q17", "count-what-is-there")
 def match_offsets_are_durable(view: RaftView, memory: RaftMemory) -> Breach | None:
-    """A leader's match offset for a voter never exceeds that voter's durable end offset, unless the voter is in a higher epoch.
+    """A leader never believes that a voter has more entries than the voter has made durable, unless that voter is already in a higher
+    epoch.
 
     Hazard: the leader counts an entry that a power failure then removes, so a committed entry is lost.
     Source: the Raft paper, figure 2.
@@ -380,7 +384,8 @@ def controller_has_caught_up(view: RaftView, image_offset: int) -> Breach | None
 
 @invariant("Q18b", "answered-is-committed")
 def broker_state_is_committed(name: str, node_id: NodeId, partition_epoch: int, committed_epoch: int) -> Breach | None:
-    """A broker's partition state is always committed, because the controller never responds with uncommitted changes.
+    """The state that a broker uses for a partition, such as its ISR, is always committed in the metadata log, because the controller
+    responds only after a change is committed.
 
     Hazard: a leader relies on an ISR that is never committed.
     Source: KIP-500; Apache Kafka's QuorumController (responses only after the commit).
@@ -393,7 +398,7 @@ def broker_state_is_committed(name: str, node_id: NodeId, partition_epoch: int, 
 
 @invariant("Q19", "snapshot-install")
 def snapshot_install(view: RaftView, log: RaftLog, memory: RaftMemory) -> Breach | None:
-    """A log that starts after a snapshot records the correct epoch of the snapshot's last entry.
+    """If a log starts after a snapshot, the node knows the correct epoch of the last entry that the snapshot covers.
 
     Hazard: the log consistency check accepts a conflicting entry, or rejects a matching one.
     Source: KIP-630.
@@ -411,7 +416,7 @@ def snapshot_install(view: RaftView, log: RaftLog, memory: RaftMemory) -> Breach
 
 @invariant("Q20", "operations-are-atomic")
 def operations_are_atomic(view: RaftView, log: RaftLog) -> Breach | None:
-    """The records of one controller operation are committed atomically.
+    """The metadata records that the controller writes for one operation are committed all together or not at all.
 
     The high watermark is therefore always at a batch boundary.
 

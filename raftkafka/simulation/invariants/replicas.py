@@ -82,7 +82,8 @@ def leader_candidate_completeness(view: ReplicaView, memory: PartitionMemory) ->
 
 @invariant("D3", "replication-quorum-superset")
 def replication_quorum_superset(view: ReplicaView, memory: PartitionMemory) -> Breach | None:
-    """While its ISR has at least min.insync.replicas members, a leader waits for every ISR and ELR member in the latest metadata.
+    """While its ISR has at least min.insync.replicas members, a leader commits a record only after every replica that the latest metadata
+    lists in the ISR or the ELR has fetched it.
 
     This applies to the leader of the current epoch. If no ISR change is pending, it waits for exactly its ISR.
 
@@ -161,7 +162,7 @@ def log_matching(view: ReplicaView, new: Sequence[Batch], previous: Batch | None
 
 @invariant("D4a", "committed-prefix")
 def committed_prefix(view: ReplicaView, batches: Sequence[Batch], memory: PartitionMemory) -> Breach | None:
-    """Below its high watermark, every replica has exactly the committed batches.
+    """Below its own high watermark, every replica has all the committed batches and no other batches.
 
     Hazard: a consumer reads different records from different replicas.
     Source: KIP-101.
@@ -182,7 +183,8 @@ def committed_prefix(view: ReplicaView, batches: Sequence[Batch], memory: Partit
 
 @invariant("D6", "no-global-loss")
 def no_global_loss(name: str, memory: PartitionMemory) -> Breach | None:
-    """A committed record survives on at least one replica if at most min.insync.replicas - 1 machines have lost unsynced data.
+    """At least one replica still has each committed record, provided that fewer than min.insync.replicas machines have lost data that was
+    not yet fsynced.
 
     That replica does not have to be running.
 
@@ -212,7 +214,7 @@ def _starts_after(mirror: LogMirror, batch: Batch) -> bool:
 
 @invariant("D7", "applied-high-watermark-monotonic")
 def high_watermark_monotonic(before: ReplicaView, view: ReplicaView, memory: PartitionMemory) -> Breach | None:
-    """Within one process, a replica's high watermark never decreases, except after an unclean election.
+    """A replica's high watermark never decreases while its broker's process keeps running, except after an unclean election.
 
     Hazard: committed records become uncommitted again, so consumers can no longer read records that they have already seen.
     Source: KAFKA-8325.
@@ -227,7 +229,8 @@ def high_watermark_monotonic(before: ReplicaView, view: ReplicaView, memory: Par
 
 @invariant("D7a", "latest-never-goes-back")
 def latest_never_goes_back(name: str, leader_epoch: int, end_offset: int, returned_before: Mapping[int, int]) -> Breach | None:
-    """The latest offset that ListOffsets returns is never lower than one returned earlier in the same or an earlier leader epoch.
+    """When ListOffsets returns the latest offset of a partition, that offset is never lower than one that was returned before, in the same
+    leader epoch or in an earlier one.
 
     `returned_before` holds the offsets returned before this request was sent, by epoch. A leader that does not yet know that it was
     deposed may return less than its successor.
@@ -264,7 +267,8 @@ def one_leader_per_epoch(view: ReplicaView, memory: PartitionMemory) -> Breach |
 def sound_log(
     view: ReplicaView, new: Sequence[Batch], previous: Batch | None, damaged: Batch | None, *, is_dense: bool = True
 ) -> Breach | None:
-    """Offsets have no gaps unless the log is compacted, leader epochs never decrease along the log, and every batch has a valid checksum.
+    """In every log, the offsets have no gaps unless the log is compacted. No batch has a lower leader epoch than the batch before it, and
+    every batch has a valid checksum.
 
     Hazard: a torn or corrupt batch is served to consumers or replicated to followers.
     Source: Apache Kafka's log format.
@@ -316,7 +320,8 @@ def fetcher_sanity(view: ReplicaView, fetched_from: Sequence[NodeId]) -> Breach 
 
 @invariant("D16", "producers-follow-from-the-log")
 def producers_follow_from_the_log(view: ReplicaView, derived: Mapping[int, Producer], known: Mapping[int, Producer]) -> Breach | None:
-    """A new leader's producer state (epoch, last sequence number and last offset) matches its log.
+    """When a replica becomes the leader, the epoch, last sequence number and last offset that it remembers for each producer match the
+    batches in its log.
 
     Hazard: a batch that is retried after a failover is duplicated.
     Source: KIP-98.
@@ -335,7 +340,7 @@ def producers_follow_from_the_log(view: ReplicaView, derived: Mapping[int, Produ
 
 @invariant("D18", "deletion-was-requested")
 def deletion_was_requested(view: ReplicaView, memory: PartitionMemory) -> Breach | None:
-    """If retention does not apply, a log start offset advances only as far as a DeleteRecords request specified.
+    """Unless retention deletes records, a log start offset never advances beyond the offset that a DeleteRecords request asked for.
 
     Hazard: committed records are silently deleted.
     Source: KIP-107.
@@ -348,8 +353,8 @@ def deletion_was_requested(view: ReplicaView, memory: PartitionMemory) -> Breach
 
 @invariant("D18a", "deleted-in-every-electable-log")
 def deleted_in_every_electable_log(offset: int, name: str, memory: PartitionMemory) -> Breach | None:
-    """When DeleteRecords succeeds, the deleted records were committed, and every running ISR member has advanced its log start offset,
-    unless a machine has lost data.
+    """When DeleteRecords succeeds, the records that it deleted were committed. Every running ISR member has then advanced its log start
+    offset too, unless a machine has lost data.
 
     Hazard: deleted records reappear after the next election.
     Source: KIP-107 ("the low watermark of all live replicas").
@@ -369,7 +374,7 @@ def deleted_in_every_electable_log(offset: int, name: str, memory: PartitionMemo
 
 @invariant("D17", "offsets-in-order")
 def offsets_in_order(view: ReplicaView) -> Breach | None:
-    """Log start offset <= high watermark <= log end offset.
+    """A replica's high watermark is never below its log start offset, and never above its log end offset.
 
     Without transactions, the last stable offset equals the high watermark.
 

@@ -43,7 +43,8 @@ def acknowledged_is_committed(name: str, base_offset: int, sent: Buffer, history
 
 @invariant("D5", "consistent-read")
 def consistent_read(name: str, base_offset: int, returned: Buffer, history: CommittedHistory, *, is_compacted: bool) -> Breach | None:
-    """Every batch that Fetch or ShareFetch returns to a consumer is the committed batch at its offset, less any compacted records.
+    """Every batch that Fetch or ShareFetch returns to a consumer is the batch that was committed at that offset. Only records that
+    compaction has removed may be missing from it.
 
     Hazard: a consumer acts on a record that is later truncated, or two consumers receive different records at one offset.
     Source: Kafka's replication design (the definition of "committed").

@@ -15,7 +15,7 @@ from raftkafka.simulation.workload.share.deliveries import NO_LEADERSHIP, Acquir
 
 @invariant("S1", "one-holder-of-a-record")
 def one_holder_of_a_record(offset: int, before: AcquiredRecords, acquired: AcquiredRecords, leadership: int, now_us: int) -> Breach | None:
-    """A record is not delivered again while a member holds its acquisition lock.
+    """A broker does not deliver a record again while a member still holds the lock on that record.
 
     A lock lasts until it expires, the leader changes, the member acknowledges the record, or the member's connection closes. `leadership`
     is the current leader epoch of the broker that redelivered the record.
@@ -66,7 +66,7 @@ def everything_is_read(unread: Sequence[str]) -> Breach | None:
 
 @invariant("S4", "every-delivery-counts")
 def every_delivery_counts(offset: int, before: AcquiredRecords, acquired: AcquiredRecords, leadership: int) -> Breach | None:
-    """Within one leader epoch, each delivery of a record has a different delivery count.
+    """If a broker delivers a record several times within one leader epoch, each delivery has a different delivery count.
 
     `before` is the earlier delivery with the same count. The check cannot require consecutive counts, because responses may be lost or
     reordered. It does not apply once the connection of `before` has closed, because the broker may have restarted. A new leader may reuse a

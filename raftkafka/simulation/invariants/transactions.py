@@ -36,7 +36,7 @@ class Marker(NamedTuple):
 
 @invariant("T4", "decided-before-markers")
 def decided_before_markers(where: str, offset: int, marker: Marker, decision: Marker | None) -> Breach | None:
-    """A COMMIT marker is written only after the decision to commit is replicated in the transaction log.
+    """A COMMIT marker is written only after the coordinator's decision to commit is replicated in `__transaction_state`.
 
     Hazard: the coordinator fails and its successor aborts the transaction, which leaves it partly committed.
     Source: KIP-98 (the transaction log is written first).
@@ -49,7 +49,7 @@ def decided_before_markers(where: str, offset: int, marker: Marker, decision: Ma
 
 @invariant("T4a", "acknowledged-commit-is-decided")
 def acknowledged_commit_is_decided(intended: IntendedTransaction) -> Breach | None:
-    """A producer's commit succeeds only after the decision to commit is replicated in the transaction log.
+    """A producer's commit succeeds only after the coordinator's decision to commit is replicated in `__transaction_state`.
 
     Hazard: the coordinator fails, and a transaction that was reported as committed is aborted.
     Source: KIP-98.
@@ -85,7 +85,7 @@ def one_outcome(where: str, offset: int, marker: Marker, decision: Marker | None
 def known_to_its_coordinator(
     place: TopicPartition, header: BatchHeader, transaction: Transaction | None, *, has_marker: bool = False
 ) -> Breach | None:
-    """A leader appends transactional batches only while the coordinator lists the partition in that transaction.
+    """A leader appends a batch of a transaction only while the coordinator lists the partition as a part of that transaction.
 
     A decided transaction stays open in a partition until its marker is written there. By then, fencing or the epoch bump of KIP-890 may
     have increased the epoch by one.
@@ -104,7 +104,8 @@ def known_to_its_coordinator(
 
 @invariant("T6c", "marker-ends-its-own-transaction")
 def marker_ends_its_own_transaction(where: str, offset: int, marker: Marker, transaction: Transaction) -> Breach | None:
-    """A marker ends a transaction only after the coordinator has decided that transaction, and only with the decided outcome.
+    """A marker ends a transaction only after the coordinator has decided whether to commit or abort that transaction, and the marker agrees
+    with that decision.
 
     Hazard: a late copy of an earlier marker ends the next transaction, so committed records disappear or aborted ones become visible.
     Source: KIP-98; KIP-890 (a late marker).
@@ -117,7 +118,8 @@ def marker_ends_its_own_transaction(where: str, offset: int, marker: Marker, tra
 
 @invariant("T7", "late-ends-end-nothing")
 def commit_was_requested(transactional_id: str, intended: IntendedTransaction) -> Breach | None:
-    """A transaction is committed only at its producer's request, never by a delayed EndTxn request for an earlier transaction.
+    """A transaction is committed only if its producer asked to commit it. A delayed EndTxn request for an earlier transaction never commits
+    it.
 
     Hazard: the next transaction is committed prematurely, and its remaining records are lost or form a separate transaction.
     Source: KIP-890; Jepsen's analysis of Bufstream.
@@ -130,7 +132,7 @@ def commit_was_requested(transactional_id: str, intended: IntendedTransaction) -
 
 @invariant("T8", "committed-reads-repeat")
 def reads_are_repeatable(where: str, offset: int, first: int, then: int | None) -> Breach | None:
-    """A record that one `read_committed` consumer has received is also visible to every later one.
+    """If one `read_committed` consumer has received a record, every such consumer that reads the partition later receives it too.
 
     Hazard: a consumer acts on a record whose transaction is later aborted.
     Source: KIP-98 (the last stable offset).
@@ -159,7 +161,8 @@ def held_at_open_transactions(where: str, offset: int, stable_end_offset: int) -
 
 @invariant("T9", "transformed-once")
 def transformed_once(where: str, source: Sequence[int], target: Sequence[int]) -> Breach | None:
-    """A consume-transform-produce loop outputs each input record exactly once, in order.
+    """An application that consumes records and produces its results in transactions writes the result of each input record exactly once, in
+    order.
 
     Hazard: after a crash, a record is processed twice or not at all.
     Source: KIP-447 (offsets are committed with their transaction).
@@ -177,7 +180,7 @@ def transformed_once(where: str, source: Sequence[int], target: Sequence[int]) -
 
 @invariant("T9a", "offsets-count-with-their-transaction")
 def offsets_count_with_their_transaction(where: str, position: int, made_by: Sequence[IntendedTransaction]) -> Breach | None:
-    """OffsetFetch returns a transactional offset only if its transaction has committed.
+    """If an offset was committed as a part of a transaction, OffsetFetch returns it only after that transaction has committed.
 
     Hazard: the transaction aborts, and the next consumer skips records that were never processed.
     Source: KIP-98, KIP-447.

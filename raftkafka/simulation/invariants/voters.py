@@ -13,7 +13,7 @@ from raftkafka.simulation.invariants.registry import Breach, invariant
 
 @invariant("Q16", "one-voter-at-a-time")
 def one_voter_at_a_time(node_id: NodeId, offset: int, before: Sequence[Voter], after: Sequence[Voter]) -> Breach | None:
-    """A voter set change adds or removes a single voter.
+    """Each change of the voter set adds one voter or removes one voter.
 
     The first voter set of a cluster may list any number of voters. Recording the directory id of an existing voter does not count as a
     change.
@@ -31,7 +31,7 @@ def one_voter_at_a_time(node_id: NodeId, offset: int, before: Sequence[Voter], a
 
 @invariant("Q16a", "changes-wait-for-commit")
 def changes_wait_for_commit(before: RaftView, view: RaftView) -> Breach | None:
-    """A leader changes the voter set only after both the previous change and an entry of its own epoch are committed.
+    """A leader changes the voter set only after the previous change is committed, and after it has committed an entry of its own epoch.
 
     Hazard: two uncommitted changes, possibly from different leaders, together change more than one voter.
     Source: the thesis, 4.1; Ongaro, "bug in single-server membership changes" (2015); KIP-853.
@@ -47,7 +47,7 @@ def changes_wait_for_commit(before: RaftView, view: RaftView) -> Breach | None:
 
 @invariant("Q16b", "leader-is-a-voter")
 def leader_is_a_voter(view: RaftView) -> Breach | None:
-    """A node is elected only if it is a voter, or if its removal may not be committed yet.
+    """A node becomes the leader only if it is a voter, or if the entry that removes it from the voter set may not be committed yet.
 
     Hazard: a removed node, or a node with a replaced disk, becomes the controller.
     Source: the thesis, 4.2.2; KIP-853 (a node with a wiped disk is a different voter).

@@ -70,8 +70,9 @@ def assign_authors(authors: Collection[Student], roster: Sequence[Student]) -> A
     named = {student for students in by_name.values() for student in students}
     unnamed = [student for student in roster if student not in named]
     candidates = {}
-    for author, students in by_name.items():
-        candidates[author] = tuple([student for student in students or unnamed if student.is_called(author.id)] or students)
+    for author, namesakes in by_name.items():
+        with_same_id = [student for student in namesakes or unnamed if student.is_called(author.id)]
+        candidates[author] = tuple(with_same_id or namesakes)
     accounts = Counter(students[0] for author, students in candidates.items() if author.id and len(students) == 1)
     assignment = Assignment(certain={}, ambiguous={})
     for author, students in candidates.items():

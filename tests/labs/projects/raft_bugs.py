@@ -41,6 +41,9 @@ ELECTION_BUGS = [
         {"random.randint(150, 300)": "200"},
         {"random.randrange(ELECTION_TICKS, 2 * ELECTION_TICKS)": "ELECTION_TICKS", "random.uniform(0, TICK_MS)": "TICK_MS"},
         cause="split-votes",
+        harmless={
+            GROUP_COMMIT: "A candidate restarts its timer when its pre-vote succeeds, so the network's delays make the timeouts random."
+        },
     ),
     bug(
         "votes for every candidate",
@@ -54,7 +57,7 @@ ELECTION_BUGS = [
         1,
         {"        self.waiting.clear()\n": "        self.waiting.clear()\n        self.disk.voted_for = None\n"},
         {"self.follow(request.sender)": "self.follow(request.sender); self.disk.voted_for = None"},
-        cause="vote-twice",
+        cause="vote-forgotten",
     ),
     bug(
         "keeps its vote in a new term",

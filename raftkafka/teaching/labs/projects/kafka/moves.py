@@ -17,9 +17,10 @@ from raftkafka.teaching.labs.projects.kafka.driver import LEADER_CHANGE_STAGE, K
 from raftkafka.teaching.labs.projects.node import Node
 from raftkafka.teaching.labs.projects.run import ProjectRun
 from raftkafka.teaching.labs.projects.search.observer import Event
-from raftkafka.teaching.labs.projects.search.player import Link, Player, links_text, log_relation
+from raftkafka.teaching.labs.projects.search.player import Link, Player, has_diverged, links_text, log_relation
 from raftkafka.teaching.labs.projects.search.schedule import Schedule
 
+BROKERS = (1, 2, 3)
 ISR_STAGE = 2
 LONG_MS = 780
 """Long enough for a leader to notice a lagging follower, and for the controller to fence a broker."""
@@ -43,12 +44,16 @@ class KafkaPlayer(Player):
         self._controller = self._kafka.controller
 
     def make_move(self, rng: random.Random) -> None:
+        if self._checker.stage >= LEADER_CHANGE_STAGE:
+            chance = rng.random()
+            if chance < 0.07:
+                self._take_turns(rng)
+            elif chance < 0.17:
+                self._move_leader_away_and_back(rng)
         blocked = self._choose_broker_links(rng)
         if self._checker.stage >= ISR_STAGE:
             blocked |= self._choose_controller_links(rng)
         if self._checker.stage >= LEADER_CHANGE_STAGE:
-            if rng.random() < 0.07:
-                self._take_turns(rng)
             blocked |= self._choose_absence(rng)
         self._block(rng, blocked)
         if rng.random() < 0.1:
@@ -109,10 +114,9 @@ class KafkaPlayer(Player):
         if known is None or known.leader in (None, follower.id):
             return False, False, False, 0
         missed_epochs = min(2, self._controller.leader_epoch - known.leader_epoch)
-        relation = log_relation(follower.log, self.run.nodes[known.leader].log)
-        has_diverged = missed_epochs > 0 and relation.startswith("diverged")
+        is_replaced = missed_epochs > 0 and has_diverged(follower.log, self.run.nodes[known.leader].log)
         has_uncommitted = len(follower.log) > len(self._checker.committed)
-        return has_diverged, has_uncommitted, known.leader == self._controller.leader, missed_epochs
+        return is_replaced, has_uncommitted, known.leader == self._controller.leader, missed_epochs
 
     def _proposals_of(self, broker: int) -> list[list[int]]:
         """Returns the ISRs that a broker has proposed and for which it has no answer."""
@@ -133,7 +137,8 @@ class KafkaPlayer(Player):
             if rng.random() < 0.4:
                 blocked |= both & self._blocked.keys()
             else:
-                blocked |= rng.choices([set(), both, {(one, other)}, {(other, one)}], weights=(10, 4, 3, 3))[0]
+                choices: list[set[Link]] = [set(), both, {(one, other)}, {(other, one)}]
+                blocked |= rng.choices(choices, weights=(10, 4, 3, 3))[0]
         return blocked
 
     def _choose_controller_links(self, rng: random.Random) -> set[Link]:
@@ -157,14 +162,17 @@ class KafkaPlayer(Player):
         if self._absent is None:
             self._absent = rng.choice(list(self.run.nodes)) if rng.random() < 0.15 else None
         elif rng.random() < (0.8 if self._has_wrong_memories(self._absent) else 0.2):
-            for sender in (CONTROLLER, *self.run.nodes):
-                if (sender, self._absent) in self._blocked and rng.random() < 0.7:
-                    self._blocked[sender, self._absent].queues.clear()
-                    self.run.world.network.holds.release(self._blocked.pop((sender, self._absent)))
+            self._lose_messages_to(rng, self._absent)
             self._absent = None
         if self._absent is None:
             return set()
-        return {(sender, self._absent) for sender in (CONTROLLER, *self.run.nodes) if sender != self._absent}
+        return {link for link in _links_of(self._absent) if link[1] == self._absent}
+
+    def _lose_messages_to(self, rng: random.Random, broker: int) -> None:
+        """Discards what most of the blocked links to a broker hold."""
+        for (_, target), hold in self._blocked.items():
+            if target == broker and rng.random() < 0.8:
+                hold.queues.clear()
 
     def _has_wrong_memories(self, broker: int) -> bool:
         """Returns whether the leader that a broker knows has lost its leadership and regained it, without that broker noticing."""
@@ -224,6 +232,26 @@ class KafkaPlayer(Player):
                 self._kafka.produce(rng.randint(1, 3))
                 self.run.wait(10)
 
+    def _move_leader_away_and_back(self, rng: random.Random) -> None:
+        """Lets another broker lead for a while and overwrite records. Either the leader or the third broker does not learn of that."""
+        leader = self._kafka.leader
+        successors = [broker for broker in self._controller.isr if broker != leader and broker not in self.down]
+        if not successors or leader in self.down:
+            return
+        successor = rng.choice(successors)
+        (third,) = set(self.run.nodes) - {leader, successor}
+        self._block(rng, _links_of(successor) - {(CONTROLLER, successor)})
+        self._produce_and_replicate(rng)
+        absent = rng.choice((leader, third, third))
+        self._block(rng, _links_of(absent))
+        self._kafka.move_leader(successor)
+        self._produce_and_replicate(rng)
+        if leader in self._controller.isr:
+            self._controller.elect(leader)
+        self._lose_messages_to(rng, absent)
+        self._block(rng, self._choose_broker_links(rng))
+        self.run.wait(rng.choice((10, 120)))
+
     def _cut_all_power(self, rng: random.Random) -> None:
         """Restarts all brokers after a power failure. The last one to return leads, and the others may have records that it has lost."""
         if rng.random() < 0.7:
@@ -273,6 +301,12 @@ class KafkaPlayer(Player):
         self._kafka.produce(rng.randint(1, 3))
         self.run.wait_until(lambda: any(node.stored["high_watermark"] > end_offset for node in followers), CATCH_UP_MS)
 
+    def _produce_and_replicate(self, rng: random.Random) -> None:
+        self._kafka.produce(rng.randint(1, 4))
+        self.run.wait(20)
+        self.run.wait_until(self._have_reachable_followers_caught_up, CATCH_UP_MS)
+        self.run.wait(rng.choice((0, 60)))
+
     def _run_until_proposal(self) -> None:
         proposals = self._checker.evidence.proposals[self._controller.partition_epoch]
         count = len(proposals)
@@ -285,6 +319,12 @@ class KafkaPlayer(Player):
             if is_reachable and node.id not in self.down and node.log[-1:] != leader.log[-1:]:
                 return False
         return True
+
+
+def _links_of(broker: int) -> set[Link]:
+    """Returns the links between a broker and the others, and the one from the controller."""
+    others = [other for other in BROKERS if other != broker]
+    return {(CONTROLLER, broker), *((broker, other) for other in others), *((other, broker) for other in others)}
 
 
 def _hold_of(link: Link) -> Hold:

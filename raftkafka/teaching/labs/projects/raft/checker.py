@@ -154,6 +154,8 @@ class RaftChecker(Checker):
             self.report.mistake(node.id, "disk-reset")
         elif term < before["current_term"]:
             self.report.mistake(node.id, "term-decreased", before=before["current_term"], term=term)
+        elif node.stored["voted_for"] is None and self._votes_given.get((node.id, term), node.id) != node.id:
+            self.report.mistake(node.id, "vote-forgotten", term=term, candidate=name_of(self._votes_given[node.id, term]))
         if node.stored["voted_for"] == node.id and (before["current_term"], before["voted_for"]) != (term, node.id):
             self._candidate_logs[node.id, term] = node.log
         if before["log"] != node.log:

@@ -13,12 +13,13 @@ from collections import defaultdict
 from collections.abc import Hashable, Mapping, Sequence
 from itertools import combinations
 
-from raftkafka.teaching.labs.projects.interface import CLIENT, Host, Message, sender_state_of
+from raftkafka.teaching.labs.projects.checker import common_length
+from raftkafka.teaching.labs.projects.interface import CLIENT, Entry, Host, Message, sender_state_of
 from raftkafka.teaching.labs.projects.raft.checker import CRASH_STAGE, last_entry_of
 from raftkafka.teaching.labs.projects.raft.driver import RaftDriver
 from raftkafka.teaching.labs.projects.run import DELIVER, DROP, ProjectRun
 from raftkafka.teaching.labs.projects.search.observer import Event, message_kind
-from raftkafka.teaching.labs.projects.search.player import Link, Player, links_text, log_relation
+from raftkafka.teaching.labs.projects.search.player import Link, Player, has_diverged, links_text, log_relation
 from raftkafka.teaching.labs.projects.search.schedule import Schedule
 
 ELECTION_MS = 900
@@ -104,8 +105,23 @@ class RaftPlayer(Player):
         return {
             "election": election,
             "logs": (len(nodes), relations, has_old_uncommitted, len(log) > self.schedule.burst),
+            "divergence": max(self._divergence(node.log, log) for node in nodes.values()),
             "memories": (self._memory_of(leader), max(self._memory_of(node_id) for node_id in nodes if node_id != leader)),
         }
+
+    def _divergence(self, log: list[Entry], leader_log: list[Entry]) -> tuple[int, bool, bool, bool]:
+        """Returns how hard a log is to repair.
+
+        That is in how many terms it has diverged, whether other entries are committed there, whether the first of those terms also has
+        matching entries, and whether it has more than a batch of them.
+        """
+        matching = common_length(log, leader_log)
+        if matching == len(log):
+            return 0, False, False, False
+        terms = [term for term, _ in log]
+        matching_in_term = matching - terms.index(terms[matching])
+        is_overruled = len(self._checker.committed) > matching
+        return min(2, len(set(terms[matching:]))), is_overruled, matching_in_term > 0, matching_in_term >= self.schedule.burst
 
     def _memory_of(self, node_id: int) -> int:
         """Returns how wrong the memories of a former leader are, from 0 to 4. They are worst if another node has what it has lost."""
@@ -148,8 +164,13 @@ class RaftPlayer(Player):
         for node_id in self.running_nodes():
             if node_id != candidate and node_id not in voters and rng.random() < 0.5:
                 self._deliver_newest_requests(rng, node_id)
-        if has_won:
-            self._replicate(rng, candidate, followers)
+        if not has_won:
+            return
+        self._replicate(rng, candidate, followers)
+        needed = self._checker.majority - 1
+        if len(followers) >= needed and rng.random() < 0.4:
+            # The term then has committed entries, and after them others that a later leader can overwrite.
+            self._replicate(rng, candidate, followers[: rng.choice((0, needed - 1, needed - 1))])
 
     def _await_election(self, candidate: int, voters: list[int]) -> bool:
         """Runs until a candidate has won or probably never will. Other timers wait if possible, so that they start no elections."""
@@ -178,6 +199,9 @@ class RaftPlayer(Player):
         unheard = [follower for follower in followers if rng.random() < 0.12]
         self._connect(_star(leader, followers) - {(follower, leader) for follower in unheard})
         self._run_timers_of(leader, [])
+        for follower in followers:
+            if rng.random() < 0.4:
+                self._deliver_last_request_of_former_leader(follower, leader)
         if rng.random() < 0.15:
             self.run.wait(rng.choice((ROUND_TRIP_MS, 70)))
         self._write(rng, leader, is_doomed=is_doomed)
@@ -251,7 +275,7 @@ class RaftPlayer(Player):
     def _roam(self, rng: random.Random, copies_for: Sequence[int] = ()) -> None:
         """Lets all timers run on a random network."""
         share = rng.choice((0.4, 0.7, 1.0))
-        links = set()
+        links: set[Link] = set()
         for one, other in combinations(self.run.nodes, 2):
             if rng.random() < share:
                 links |= rng.choice([{(one, other)}, {(other, one)}, *[{(one, other), (other, one)}] * 4])
@@ -297,7 +321,7 @@ class RaftPlayer(Player):
                 weight *= 0.1  # It becomes a candidate only after it has learned of a higher term.
             weight *= 2 ** self._memory_of(node_id)
             log = self.run.nodes[node_id].log
-            if any(log_relation(other.log, log).startswith("diverged") for other in self.run.nodes.values()):
+            if any(has_diverged(other.log, log) for other in self.run.nodes.values()):
                 weight *= 2
             weights.append(weight)
         return rng.choices(running, weights)[0]
@@ -313,15 +337,20 @@ class RaftPlayer(Player):
         return rng.sample(without_leaders if len(without_leaders) >= needed and rng.random() < 0.7 else willing, needed)
 
     def _choose_followers(self, rng: random.Random, leader: int) -> list[int]:
-        """Mostly returns one follower less than a commit needs, or just enough. It prefers those whose logs have diverged."""
+        """Mostly returns one follower less than a commit needs, or just enough.
+
+        It prefers a follower whose log has diverged. Sometimes it saves that follower until the leader has committed other entries there.
+        """
         others = [node_id for node_id in self.running_nodes() if node_id != leader]
         needed = self._checker.majority - 1
         count = rng.choice((0, needed - 1, needed - 1, needed, needed, needed, needed + 1, len(others)))
         log = self.run.nodes[leader].log
         ranks = {other: rng.random() for other in others}
+        saves_diverged = rng.random() < 0.4
         for other in others:
-            if log_relation(self.run.nodes[other].log, log).startswith("diverged"):
-                ranks[other] /= 3
+            other_log = self.run.nodes[other].log
+            if has_diverged(other_log, log):
+                ranks[other] *= 3 if saves_diverged and not has_diverged(other_log, self._checker.committed) else 1 / 3
         return sorted(others, key=ranks.__getitem__)[:count]
 
     # The network and the machines
@@ -364,6 +393,14 @@ class RaftPlayer(Player):
             term = sender_state_of(copies[-1]).epoch
             if term < current_term and self._checker.leaders.get(term) == leader:
                 self.run.deliver_copy(leader, copies[-1])
+
+    def _deliver_last_request_of_former_leader(self, follower: int, leader: int) -> None:
+        """If a follower has not learned of a leader's term yet, delivers the last AppendEntries of the term that it is in."""
+        term = self.run.nodes[follower].stored["current_term"]
+        if term < self.run.nodes[leader].stored["current_term"]:
+            for copies in list(self._sent[follower].values()):
+                if copies[-1].type == "AppendEntries" and copies[-1].term == term:
+                    self.run.deliver_copy(follower, copies[-1])
 
     def _deliver_newest_requests(self, rng: random.Random, node_id: int) -> None:
         """Delivers some of the requests for a node's vote that have the highest term."""

@@ -168,11 +168,18 @@ class Player:
         self._holds = [(last_move, release) for last_move, release in self._holds if last_move > move]
 
 
+def has_diverged(log: list[Entry], leader_log: list[Entry]) -> bool:
+    """Returns whether two logs have different entries at some position."""
+    return common_length(log, leader_log) < min(len(log), len(leader_log))
+
+
 def log_relation(log: list[Entry], leader_log: list[Entry]) -> str:
     """Returns how a log compares with the leader's."""
     matching = common_length(log, leader_log)
     if matching == len(log):
         return "equal" if matching == len(leader_log) else "behind"
+    if matching == len(leader_log):
+        return "ahead"
     return "diverged, longer" if len(log) > len(leader_log) else "diverged"
 
 

@@ -60,7 +60,13 @@ def lab_command(name: str) -> Callable[[Callable[..., bool | None]], click.Comma
     return declare
 
 
-seeds_option = click.option("--seeds", type=click.IntRange(0, 10_000), default=20, show_default=True, help="The number of random runs.")
+seeds_option = click.option(
+    "--seeds",
+    type=click.IntRange(0, 10_000),
+    default=20,
+    show_default=True,
+    help="The number of random runs. A project's search grows with it.",
+)
 stage_option = click.option(
     "--stage",
     "stages",

@@ -210,7 +210,7 @@ ISR_BUGS = [
         2,
         {CAUGHT_UP: "if offset < len(self.disk.log):"},
         {EXCHANGE_CAUGHT_UP: '            follower["caught_up_ms"] = self.env.now()\n        else:\n'},
-        cause="healthy-follower-removed",
+        cause="removed-too-early",
         only=(REFERENCE, EPOCH_EXCHANGE, REPLACED_PROPOSALS),  # The others have a second rule that keeps such a follower.
     ),
     bug(
@@ -240,7 +240,7 @@ ISR_BUGS = [
         {MAXIMAL_ISR: "{*(self.proposed or self.isr)}"},
         {"{*self.isr, *self.proposed} - ": "{*(self.proposed or self.isr)} - "},
         {EXCHANGE_MAXIMAL_ISR: f'({EXCHANGE_MAXIMAL_ISR}) and self.env.now() - follower["caught_up_ms"] <= MAX_LAG_MS'},
-        cause="commit-without-leaving",
+        cause="commit-before-removal",
     ),
     bug(
         "ignores a joining follower",

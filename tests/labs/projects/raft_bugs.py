@@ -444,7 +444,7 @@ CRASH_BUGS = [
         {SYNC + SEND: f'        if kind != "AppendEntries":\n    {SYNC}{SEND}'},
         {f"request.command))\n{SYNC}": "request.command))\n"},
         {"sorted([self.synced_index,": "sorted([len(self.disk.log),"},
-        cause="commit-not-synced",
+        cause="own-copy-not-synced",
     ),
     bug("the leader does not sync its no-op", 3, {f"None))\n    {SYNC}": "None))\n"}, only=(FAST_BACKUP,)),
     bug(

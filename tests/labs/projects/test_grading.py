@@ -93,7 +93,7 @@ def test_failure_of_a_random_run_is_shrunk_and_repeatable() -> None:
     )
     first, second = (check(only_random, source, seeds=2, stages=[3]) for _ in range(2))
     assert first == second
-    assert is_explained_by(first, "commit-not-synced")
+    assert is_explained_by(first, "own-copy-not-synced")
     assert re.search(r"from seed \d, shrunk to [01] fault", first.text), first.text
 
 

@@ -14,6 +14,7 @@ from typing import Any, ClassVar, NamedTuple, Protocol
 
 import attrs
 
+from raftkafka.teaching.labs.contracts import SAFETY
 from raftkafka.teaching.labs.projects.interface import Entry, Host, Message
 from raftkafka.teaching.labs.projects.node import Node
 from raftkafka.trace.replica_states import ReplicaState
@@ -43,7 +44,7 @@ class Standing(NamedTuple):
 class Reporter(Protocol):
     """Receives what a checker finds. `key` names a text in `projects.toml`, and `values` fill it."""
 
-    def mistake(self, node: int, key: str, /, **values: object) -> None: ...
+    def mistake(self, node: int, key: str, /, *, kind: str = SAFETY, **values: object) -> None: ...
 
     def damage(self, key: str, /, **values: object) -> None: ...
 

@@ -14,7 +14,7 @@ from typing import Any, NoReturn, cast
 from raftkafka.base.texts import phrase
 from raftkafka.broker.node_port import NodePort
 from raftkafka.faults.kinds import ALL
-from raftkafka.simulation.events import US_PER_MS
+from raftkafka.simulation.events import US_PER_MS, US_PER_SECOND
 from raftkafka.simulation.faults import ACTIONS, Fault, FaultPlan, Nemesis
 from raftkafka.simulation.network import NetworkSettings
 from raftkafka.simulation.world import World, WorldSettings
@@ -33,6 +33,8 @@ UNRELIABLE = "heavy-tails"
 LOSS_SHARE = DUPLICATE_SHARE = 0.1
 MAX_STEPS = 40_000
 """The limit on the calls and messages of one run. The reference solutions need less than a tenth of it."""
+MAX_STEPS_PER_SECOND = 10_000
+"""The limit within one simulated second. At this rate, a run of a few seconds would exceed `MAX_STEPS` anyway."""
 ENTRIES_PER_STEP = 10
 ITERATIONS_PER_STEP = 100
 """This many entries in a message, or calls and loop iterations of the student's code, take about as long as one step."""
@@ -98,6 +100,7 @@ class ProjectRun:
         self._held: list[tuple[Host, Message, Callable[[], None]]] = []
         self._active_faults: list[tuple[Fault, Callable[[], None]]] = []
         self._unreliable = 0
+        self._rate_checked_us = 0
         self._storm_detector: StormDetector | None = None
         self._steps = self._requests = 0
         self.world.checks.append(self._stop_if_over)
@@ -139,23 +142,20 @@ class ProjectRun:
     def count_step(self, node: int) -> None:
         self._steps += 1
         self.cost += 1
-        if self._steps == MAX_STEPS // 2 and self.watcher is not None:
-            self._storm_detector = StormDetector(self.world.now_us)
+        if self._steps % MAX_STEPS_PER_SECOND == 0:
+            self._check_rate(node)
         if self._steps > MAX_STEPS:
             if self._storm_detector is not None and not self._storm_detector.is_storm(self.world.now_us):
                 self.is_over = True  # The schedule ends without a verdict.
-            node, text = self.checker.cause_of_storm() or (node, phrase("projects.too-many-steps", steps=f"{MAX_STEPS:,}"))
-            self._end(node, "too-many-steps", PROGRESS, text)
-            if self.code.running_line():
-                raise UsageError("")  # The student's code may be in a loop that sends.
+            self._end_storm(node, phrase("projects.too-many-steps", steps=f"{MAX_STEPS:,}"))
 
     def fail(self, node: int, error: SolutionError) -> None:
         self._end(node, "error", PROGRESS, error.args[0])
 
-    def mistake(self, node: int, key: str, /, **values: object) -> None:
+    def mistake(self, node: int, key: str, /, *, kind: str = SAFETY, **values: object) -> None:
         if self.first_mistake is None and not self.is_over:
             text = phrase(f"projects.{key}", node=name_of(node), **values)
-            self.first_mistake = self._found(node, key, SAFETY, text)
+            self.first_mistake = self._found(node, key, kind, text)
             self.world.heap.schedule_after(AFTERMATH_MS * US_PER_MS, partial(setattr, self, "is_over", True))
 
     def damage(self, key: str, /, **values: object) -> None:
@@ -307,6 +307,22 @@ class ProjectRun:
             self._unreliable += 1 if phase == "begin" else -1
         if self.recorder is not None:
             self.recorder.fault_changed(fault, phase)
+
+    def _check_rate(self, node: int) -> None:
+        """Ends a storm early, so that a solution with one in every run is graded quickly. The search has its own rule for storms."""
+        now_us = self.world.now_us
+        if self.watcher is not None:
+            if self._steps >= MAX_STEPS // 2 and self._storm_detector is None:
+                self._storm_detector = StormDetector(now_us)
+        elif now_us - self._rate_checked_us < US_PER_SECOND:
+            self._end_storm(node, phrase("projects.too-many-steps-at-once", steps=f"{MAX_STEPS_PER_SECOND:,}"))
+        self._rate_checked_us = now_us
+
+    def _end_storm(self, node: int, text: str) -> None:
+        node, text = self.checker.cause_of_storm() or (node, text)
+        self._end(node, "too-many-steps", PROGRESS, text)
+        if self.code.running_line():
+            raise UsageError("")  # The student's code may be in a loop that sends.
 
     def _end(self, node: int | None, key: str, kind: str, text: str) -> None:
         if not self.is_over:

@@ -13,6 +13,7 @@ from typing import Any, ClassVar
 
 from raftkafka.base.texts import phrase
 from raftkafka.simulation.events import US_PER_MS
+from raftkafka.teaching.labs.contracts import PROGRESS
 from raftkafka.teaching.labs.projects.checker import Checker, Reporter, Standing, common_length, epoch_starts
 from raftkafka.teaching.labs.projects.interface import CLIENT, CONTROLLER, Entry, Host, Message, fields_of, name_of, sender_state_of, short
 from raftkafka.teaching.labs.projects.kafka.controller import MIN_INSYNC_REPLICAS, Controller
@@ -229,7 +230,7 @@ class KafkaChecker(Checker):
             leadership.leaving.add(leaving)
             lag_ms = (self.controller.now_us - leadership.caught_up_us[leaving]) // US_PER_MS
             if lag_ms < EARLIEST_REMOVAL_MS:
-                self.report.mistake(node.id, "removed-too-early", follower=name_of(leaving), ms=lag_ms)
+                self.report.mistake(node.id, "removed-too-early", kind=PROGRESS, follower=name_of(leaving), ms=lag_ms)
 
     # The log and the high watermark
 

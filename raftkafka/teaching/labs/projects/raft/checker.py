@@ -398,6 +398,8 @@ class RaftChecker(Checker):
             verified = self._evidence.verified(node.id, term)
             key = "commit-not-verified" if verified < index else "commit-not-announced"
             self.report.mistake(node.id, key, **values, verified=verified)
+        elif self._durable(node)["log"][index - 1 : index] != [entry] and len(supporters) + 1 >= self.majority:
+            self.report.mistake(node.id, "own-copy-not-synced", **values)
         elif entry[0] < term and len(supporters) >= self.majority:
             self.report.mistake(node.id, "commit-of-old-term", **values)
         else:

@@ -22,9 +22,6 @@ from raftkafka.teaching.labs.projects.node import Node
 from raftkafka.teaching.labs.solution import UsageError
 from raftkafka.trace.replica_states import PartitionDetails, ReplicaState
 
-EARLIEST_REMOVAL_MS = 400
-"""replica.lag.time.max.ms is 500. A leader that counts ticks of 100 ms can be one tick early."""
-
 
 class KafkaChecker(Checker):
     CLASS_NAME = "Replica"
@@ -187,7 +184,7 @@ class KafkaChecker(Checker):
         metadata = self._own_metadata(node)
         is_current_fetch = metadata is not None and message.type == "Fetch" and state.epoch == metadata.leader_epoch
         if is_current_fetch and message.fetch_offset == len(node.log) and state.log == node.log:
-            self.evidence.leaderships[state.epoch].caught_up_us[sender] = self.controller.now_us
+            self.evidence.leaderships[state.epoch].caught_up(sender, self.controller.now_us)
 
     def _review(self, node: Node) -> None:
         """Updates the high watermark that a leader can justify."""
@@ -226,11 +223,12 @@ class KafkaChecker(Checker):
             if fetched < required:
                 values = {"watermark": node.stored["high_watermark"], "start": leadership.start_offset, "epoch": metadata.leader_epoch}
                 self.report.mistake(node.id, "join-not-supported", follower=name_of(joining), fetched=fetched, **values)
-        for leaving in sorted(set(metadata.isr) - set(isr) - leadership.leaving - {node.id}):
-            leadership.leaving.add(leaving)
-            lag_ms = (self.controller.now_us - leadership.caught_up_us[leaving]) // US_PER_MS
-            if lag_ms < EARLIEST_REMOVAL_MS:
+        now_us = self.controller.now_us
+        for leaving in sorted(set(metadata.isr) - set(isr) - {node.id}):
+            if not leadership.may_remove(leaving, now_us):
+                lag_ms = (now_us - leadership.caught_up_us[leaving]) // US_PER_MS
                 self.report.mistake(node.id, "removed-too-early", kind=PROGRESS, follower=name_of(leaving), ms=lag_ms)
+            leadership.leaving.add(leaving)
 
     # The log and the high watermark
 

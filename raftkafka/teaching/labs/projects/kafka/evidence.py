@@ -13,8 +13,14 @@ from typing import NamedTuple
 
 import attrs
 
+from raftkafka.simulation.events import US_PER_MS
 from raftkafka.teaching.labs.projects.checker import common_length
 from raftkafka.teaching.labs.projects.interface import Entry, Message
+
+LAG_US = 400 * US_PER_MS
+"""replica.lag.time.max.ms is 500. A leader that counts ticks of 100 ms can be one tick early."""
+DECISION_US = 1_000 * US_PER_MS
+"""A leader may decide to remove a follower, and send that proposal up to this much later."""
 
 
 class SenderState(NamedTuple):
@@ -32,8 +38,21 @@ class Leadership:
     start_offset: int
     caught_up_us: dict[int, int]
     """When each follower last fetched from the log end offset, or else when the epoch began."""
+    lag_ended_us: dict[int, int] = attrs.field(factory=dict)
+    """When each follower last caught up after it had lagged."""
     leaving: set[int] = attrs.field(factory=set)
     """The members of the ISR whose removal the leader has proposed. It may propose that again if the controller rejects it."""
+
+    def caught_up(self, follower: int, now_us: int) -> None:
+        """Records that a follower has fetched from the log end offset."""
+        if now_us - self.caught_up_us[follower] >= LAG_US:
+            self.lag_ended_us[follower] = now_us
+        self.caught_up_us[follower] = now_us
+
+    def may_remove(self, follower: int, now_us: int) -> bool:
+        """Returns whether the leader has a reason to propose an ISR without a follower."""
+        has_just_lagged = follower in self.lag_ended_us and now_us - self.lag_ended_us[follower] <= DECISION_US
+        return follower in self.leaving or has_just_lagged or now_us - self.caught_up_us[follower] >= LAG_US
 
 
 class ReplicationEvidence:

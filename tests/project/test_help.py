@@ -70,7 +70,7 @@ def test_long_summary_is_wrapped_and_unassigned_command_is_listed() -> None:
 
 def test_every_chaos_option_is_listed_once_under_its_mode() -> None:
     sections = re.findall(r"(?m)^(\S.*):\n((?:  .*\n)+)", help_of(commands, "chaos"))
-    options = {heading: re.findall(r"(?m)^  (--[\w-]+)", body) for heading, body in sections}
+    options = {heading: re.findall(r"(?m)^  (?:-\w, )?(--[\w-]+)", body) for heading, body in sections}
     assert options.pop("Other options") == ["--help"], "add the new option to raftkafka/cli/chaos_sections.py"
     assert sorted(name for names in options.values() for name in names) == sorted(option.opts[0] for option in chaos.params)
 

@@ -71,7 +71,7 @@ class BrokerSettings:
         BOOLEAN,
         False,
         own=True,
-        doc="Whether the node uses Apache Kafka's timeouts and does nothing to make failures milder for clients than Kafka does.",
+        doc="Whether the node uses Apache Kafka's timeouts, and switches off the features that make failures milder for clients.",
     )
 
     # Connections and requests
@@ -215,7 +215,7 @@ class BrokerSettings:
         0,
         "[0,...,100]",
         own=True,
-        doc="The percentage of a broker's preferred partitions that others may lead before leadership moves back.",
+        doc="The percentage of a broker's preferred partitions that other brokers may lead before the controller moves those leaders back.",
     )
     leader_rebalance_strategy: str = declare(
         STRING,
@@ -239,7 +239,7 @@ class BrokerSettings:
         32,
         "[1,...]",
         own=True,
-        doc="The maximum number of leader moves in one round, not counting idle partitions that return to their preferred leader.",
+        doc="The maximum number of leader moves per balancing round, not counting idle partitions that return to their preferred leader.",
     )
     leader_rebalance_load_min_bytes_per_second: int = declare(
         LONG, 256 << 10, "[0,...]", own=True, doc="The load that the busiest broker must reach before leaders are moved because of load."
@@ -252,7 +252,7 @@ class BrokerSettings:
         20 << 20,
         "[1,...]",
         own=True,
-        doc="The rate at which a replica is copied when it is moved to balance the load, or twice its produce rate if that is higher.",
+        doc="The rate at which the balancer copies a replica that it moves. It uses twice the partition's produce rate if that is higher.",
     )
     controlled_shutdown_enable: bool = declare(
         BOOLEAN, True, doc="Whether a broker hands its partitions over to other leaders before it shuts down."

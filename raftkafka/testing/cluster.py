@@ -39,9 +39,9 @@ class Cluster:
     """A cluster of real brokers on free ports. Write `with Cluster() as cluster`, or `async with` to get an `AsyncCluster`.
 
     - `nodes` is the number of nodes. Their ids start at 1, and each is a broker and a controller.
-    - `settings` holds broker configs, and topic configs that become the default for all topics.
+    - `settings` holds configs for all brokers. A topic config in it, such as `retention.ms`, becomes the default for all topics.
     - `secure` enables TLS, SASL and ACLs.
-    - `record` keeps a trace for `write_trace`.
+    - `record` records the nodes' messages and replica states, so that `write_trace` can write them as a web page.
     - `like_kafka` gives the cluster Apache Kafka's timeouts and behaviour in failures.
     """
 
@@ -63,7 +63,7 @@ class Cluster:
     # --- lifecycle
 
     def open(self) -> Cluster:
-        """Starts the cluster unless it is running. `with` calls this."""
+        """Starts the cluster unless it is running. A `with` statement calls this method when its block begins."""
         if is_windows():
             raise ClusterError(WINDOWS_MESSAGE)
         if self._supervisor is None:
@@ -75,7 +75,10 @@ class Cluster:
         return self
 
     def close(self) -> None:
-        """Kills the brokers and deletes their files. The end of `with` calls this. In a forked child it leaves the cluster running."""
+        """Kills the brokers and deletes their files. A `with` statement calls this method when its block ends.
+
+        In a child process that was forked after the cluster started, it leaves the cluster running.
+        """
         supervisor, self._supervisor = self._supervisor, None
         if supervisor is not None:
             supervisor.close()
@@ -116,15 +119,19 @@ class Cluster:
         return self.bootstrap_servers
 
     def confluent_config(self, user: str | None = None) -> dict[str, Any]:
-        """Returns the configuration of a confluent-kafka client. In a cluster with ACLs, `user="admin"` connects as a super user."""
+        """Returns the configs with which a confluent-kafka client connects to this cluster.
+
+        With `secure=True`, the client connects as the user `alice`, who may use all topics, groups and transactional ids. In any cluster
+        with ACLs, `user="admin"` connects as a super user.
+        """
         return self._client(user).for_confluent_kafka()
 
     def kafka_python_config(self, user: str | None = None) -> dict[str, Any]:
-        """Returns the keyword arguments of a kafka-python client."""
+        """Returns the keyword arguments with which a kafka-python client connects. `user` works as in `confluent_config`."""
         return self._client(user).for_kafka_python()
 
     def aiokafka_config(self, user: str | None = None) -> dict[str, Any]:
-        """Returns the keyword arguments of an aiokafka client."""
+        """Returns the keyword arguments with which an aiokafka client connects. `user` works as in `confluent_config`."""
         return self._client(user).for_aiokafka()
 
     def properties_file(self, user: str | None = None) -> Path:
@@ -164,7 +171,7 @@ class Cluster:
         self._call("delete_topic", name=name)
 
     def leader_of(self, topic: str, partition: int = 0) -> int:
-        """Waits until the partition has a leader, and returns its node id."""
+        """Waits up to 30 s until the partition has a leader, and returns the leader's node id."""
         return int(self._call("leader_of", topic=topic, partition=partition))
 
     def isr_of(self, topic: str, partition: int = 0) -> list[int]:
@@ -172,11 +179,11 @@ class Cluster:
         return list(self._call("isr_of", topic=topic, partition=partition))
 
     def controller(self) -> int:
-        """Waits until there is an active controller, and returns its node id."""
+        """Waits up to 30 s until there is an active controller, and returns its node id."""
         return int(self._call("controller"))
 
     def wait_until_healthy(self, *, timeout_s: float = HEALTHY_TIMEOUT_S) -> None:
-        """Waits until every node serves, and every partition has a leader and all its replicas in sync."""
+        """Waits until every node serves clients, and every partition has a leader and all its replicas in sync."""
         self._call("wait_until_healthy", timeout_s=timeout_s)
 
     def log_path(self, node_id: int) -> Path:
@@ -186,7 +193,7 @@ class Cluster:
         return self._log_paths[node_id]
 
     def log_of(self, node_id: int) -> str:
-        """Returns what a node has logged since the cluster started. Of a longer log, it returns at least the last 40 MiB."""
+        """Returns what a node has logged since the cluster started. If that is more than 40 MiB, the oldest lines may be missing."""
         return log_files.read_log(self.log_path(node_id)).decode(errors="replace")
 
     # --- records
@@ -196,16 +203,16 @@ class Cluster:
     ) -> None:
         """Produces records to an existing topic, and waits until all are acknowledged. A record is a value or a `(key, value)` tuple.
 
-        `Data` stands for `str`, `bytes` or `None`. Like every method of this class, this one is exempt from injected errors and from
-        the other faults between clients and brokers.
+        `Data` stands for `str`, `bytes` or `None`. Injected errors and the other faults between clients and brokers do not affect this
+        method, or any other method of `Cluster`.
         """
         pairs = [list(map(to_json, each if isinstance(each, tuple) and len(each) == 2 else (None, each))) for each in records]
         self._call("produce", topic=topic, records=pairs, partition=partition, timeout_s=timeout_s)
 
     def read(self, topic: str, *, at_least: int = 0, timeout_s: float = RECORDS_TIMEOUT_S) -> list[Record]:
-        """Returns all committed records of a topic, by partition and offset. It first waits until there are `at_least` records.
+        """Returns all committed records of a topic, sorted by partition and offset. It first waits until there are `at_least` records.
 
-        It returns no record that follows an open transaction in its partition.
+        Like a `read_committed` consumer, it skips aborted records, and stops at the first open transaction of each partition.
         """
         rows = self._call("read", topic=topic, at_least=at_least, timeout_s=timeout_s)
         return [Record(partition, offset, from_json(key), from_json(value)) for partition, offset, key, value in rows]
@@ -221,7 +228,10 @@ class Cluster:
         self._call("stop", node_ids=node_ids)
 
     def start(self, *node_ids: int) -> None:
-        """Starts nodes again and waits until they serve. Without a majority of controllers, it waits only until they run."""
+        """Starts stopped or killed nodes again, and waits until they serve clients.
+
+        If no majority of the nodes is running even then, no node can become ready, so it waits only until the processes have started.
+        """
         self._call("start", node_ids=node_ids)
 
     def restart(self, *node_ids: int) -> None:
@@ -239,21 +249,21 @@ class Cluster:
         self._call("resume", node_ids=node_ids)
 
     def isolate(self, *node_ids: int, peers: Sequence[int] = (), one_way: bool = False) -> None:
-        """Creates a network partition between these nodes and `peers`, or all other nodes. Clients still reach every node.
+        """Creates a network partition between the nodes `node_ids` and the nodes `peers`. Clients still reach every node.
 
-        With `one_way`, only the outbound traffic of these nodes is dropped.
+        `peers` defaults to all other nodes. With `one_way`, only the traffic from `node_ids` to `peers` is dropped.
         """
         self._shape_network(node_ids, peers, one_way=one_way, delay_ms=0)
 
     def delay(self, *node_ids: int, ms: int, to: Sequence[int] = (), one_way: bool = False) -> None:
-        """Delays the traffic between these nodes and those in `to`, or all other nodes, by `ms` milliseconds.
+        """Delays the traffic between the nodes `node_ids` and the nodes `to` by `ms` milliseconds.
 
-        With `one_way`, only the outbound traffic of these nodes is delayed.
+        `to` defaults to all other nodes. With `one_way`, only the traffic from `node_ids` to `to` is delayed.
         """
         self._shape_network(node_ids, to, one_way=one_way, delay_ms=ms)
 
     def heal(self) -> None:
-        """Removes every network fault. `restore` undoes the other faults too."""
+        """Removes every network fault, such as those of `isolate` and `delay`. To remove all kinds of faults, call `restore`."""
         self._call("heal")
 
     def elect_leader(self, node_id: int, topic: str, partition: int = 0) -> None:
@@ -265,7 +275,10 @@ class Cluster:
         self._call("restore")
 
     def inject(self, fault: str, *, seed: int | None = None) -> InjectedFault:
-        """Starts any fault of docs/chaos/faults.md, such as `"stall leader:orders:0 300 ms"`. `seed` fixes its random choices."""
+        """Starts any fault that docs/chaos/faults.md lists, such as `"stall leader:orders:0 300 ms"`.
+
+        If the fault makes random choices, the same `seed` gives the same choices.
+        """
         log_fault_notices(fault, self.node_ids)
         return self._begin("inject", fault=fault, seed=seed)
 
@@ -275,13 +288,18 @@ class Cluster:
         return [self._handle(supervisor, fields) for fields in supervisor.call("active_faults")]
 
     def run_scenario(self, name: str, *, seed: int = 1) -> list[dict[str, Any]]:
-        """Runs a named scenario, such as `"leader-crash"`, until the cluster has recovered. Returns a record of each fault."""
+        """Runs a named scenario, such as `"leader-crash"`, and waits until the cluster has recovered.
+
+        A scenario is a built-in sequence of faults (see docs/chaos/faults.md). The method returns one dictionary for each fault, with its
+        `number`, `kind`, `text`, `nodes` and `partitions`, and the Unix times `began_s`, `ended_s` and `recovered_s`.
+        """
         return list(self._call("run_scenario", name=name, seed=seed))
 
     def run_plan(self, plan: str, *, seed: int = 1) -> list[dict[str, Any]]:
         """Runs the text of a fault plan, such as `"500 ms +2000 kill leader"`, and returns the same as `run_scenario`.
 
-        A line that has no effect is logged as a warning. The cluster must have been started with the plan's `break` and config lines.
+        The example kills a leader after 500 ms, and restarts it 2000 ms later. A line that has no effect is logged as a warning. If the
+        plan disables a safety rule (`break`) or sets a config, it is rejected unless the cluster was started with that same setting.
         """
         log_plan_notices(plan, {node_id: self.log_path(node_id) for node_id in self.node_ids})
         return list(self._call("run_plan", plan=plan, seed=seed))
@@ -299,11 +317,15 @@ class Cluster:
         skip: int = 0,
         execute: bool = False,
     ) -> InjectedFault:
-        """Rejects the next `times` requests of an API from the client with this `client.id`, after letting `skip` requests pass.
+        """Makes the brokers respond to requests of the API `api` with the error `error`.
 
-        Example: `inject_error("Produce", "NOT_LEADER_OR_FOLLOWER", client="billing", times=3)`. Without `times`, the fault lasts
-        until it is removed. With `execute`, the broker executes the request and then responds with the error. With `topic`,
-        only Produce or Fetch requests that include this topic count, and their other topics are served.
+        Example: `inject_error("Produce", "NOT_LEADER_OR_FOLLOWER", client="billing", times=3)`.
+
+        - `client` limits the fault to the clients with this `client.id`. Without it, the fault affects all clients.
+        - `topic` limits it to the Produce or Fetch requests that include this topic. Other topics in those requests get no error.
+        - `skip` is the number of matching requests that are served normally before the first error.
+        - `times` is the number of requests that get the error. Without it, the fault lasts until it is removed.
+        - With `execute`, the broker executes the request, and then responds with the error.
         """
         return self._alter_responses("inject-error", api, client, times, skip, topic=topic, error=error, execute=execute)
 
@@ -327,8 +349,8 @@ class Cluster:
     def write_trace(self, path: Path | str, *, title: str = "test", since_s: float = 0.0) -> Path:
         """Writes the recorded messages, replica states and faults as a web page, and returns its path.
 
-        The cluster must have been created with `record=True`. The page leaves out everything before `since_s`, which is a Unix time by the
-        real clock.
+        The cluster must have been created with `record=True`. The page leaves out everything before `since_s`, which is a Unix time.
+        If your test patches the clock, pass the real time, and not the patched one.
         """
         self._call("write_trace", path=str(Path(path).absolute()), title=title, since_s=since_s)
         return Path(path)

@@ -17,9 +17,9 @@ class InjectedFault:
     """An active fault. It ends when `remove` is called, at the end of its `with` block, or after `times` requests.
 
     - `kind` is the name of the fault, such as `kill`, and `text` describes what it did.
-    - `nodes` holds the ids of the nodes that its target named.
+    - `nodes` holds the ids of the nodes at which the fault was aimed.
     - `number` is unique among the faults of the cluster.
-    - `needs_restore` is true if the fault's effect outlasts `remove`, so that only `Cluster.restore` ends it.
+    - `needs_restore` is true if the fault's effect continues after `remove`, so that only `Cluster.restore` ends it.
     """
 
     def __init__(
@@ -51,7 +51,10 @@ class InjectedFault:
         return affected_count(self._counter_file, skip=self._skip, times=self._times)
 
     def remove(self) -> None:
-        """Removes the fault, and waits until its nodes serve again, unless another fault keeps a node down, paused or isolated."""
+        """Removes the fault, and waits until the affected nodes serve clients again.
+
+        It does not wait if another fault keeps a node down, paused or isolated.
+        """
         self._remove()
 
     withdraw = remove  # an alias from release 0.2.0

@@ -84,7 +84,10 @@ class Kafka:
         replicas: int | None = None,
         config: Mapping[str, str] | None = None,
     ) -> str:
-        """Creates a topic for this test, and returns its full name. The arguments are those of `Cluster.create_topic`."""
+        """Creates a topic for this test, and returns its name, which is `name` with a unique number appended, such as `orders-3`.
+
+        The other arguments are those of `Cluster.create_topic`.
+        """
         name = f"{name}-{next(self._numbers)}"
         return self.cluster.create_topic(
             name, partitions=partitions, replication_factor=replication_factor, replicas=replicas, config=config
@@ -117,7 +120,7 @@ def kafka_settings() -> Mapping[str, str]:
 
 @pytest.fixture(scope="session")
 def kafka_cluster(request: pytest.FixtureRequest, kafka_nodes: int, kafka_settings: Mapping[str, str]) -> Iterator[Cluster]:
-    """The shared cluster. A test may inject faults: they are removed before the next test."""
+    """The cluster that all tests share. If a test injects faults, they are removed before the next test."""
     with _shared_cluster(request, nodes=kafka_nodes, settings=kafka_settings, secure=False) as cluster:
         yield cluster
 

@@ -89,7 +89,7 @@ RULE_TEXTS: Mapping[Rule, RuleText] = {
     ),
     Rule.COMMIT_ONLY_OWN_EPOCH: RuleText(
         Area.RAFT,
-        "A leader commits only entries of its own epoch by counting replicas. Earlier entries are committed along with them.",
+        "A majority is enough to commit an entry only if the entry is from the leader's epoch. Earlier entries are committed with it.",
         "An entry from an older epoch is considered committed because a majority has it, and a later leader overwrites it.",
         "the paper, 5.4.2 and figure 8 (Q12)",
     ),
@@ -155,7 +155,7 @@ RULE_TEXTS: Mapping[Rule, RuleText] = {
     ),
     Rule.EXCLUDE_UNCLEAN_FROM_ELR: RuleText(
         Area.CONTROLLER,
-        "A replica is removed from the ELR after an unclean shutdown, unless only its process was killed.",
+        "The controller removes a replica from the ELR after an unclean shutdown, unless only the process died and the machine stayed up.",
         "A replica that may have lost acknowledged records is elected.",
         "KIP-966 (D9)",
     ),
@@ -198,7 +198,7 @@ RULE_TEXTS: Mapping[Rule, RuleText] = {
     Rule.TRUNCATE_BY_EPOCH: RuleText(
         Area.REPLICATION,
         "A follower truncates its log where its leader epochs diverge from the leader's, not at its own high watermark.",
-        "A follower's high watermark lags by one fetch, so it truncates a committed record and may be elected before fetching it again.",
+        "A follower whose high watermark lags truncates a committed record, and may be elected before it has fetched that record again.",
         "KIP-101, KIP-279 (D1, D4)",
     ),
     Rule.CHECK_DIVERGENCE: RuleText(
@@ -251,8 +251,8 @@ RULE_TEXTS: Mapping[Rule, RuleText] = {
     ),
     Rule.FAIL_ACKS_ON_LOG_RESTART: RuleText(
         Area.REPLICATION,
-        "A replaced leader rejects its pending produce requests when it restarts its log at the new leader's log start offset.",
-        "Its high watermark jumps past the pending offsets, so it acknowledges records that no other replica ever had.",
+        "A replaced leader rejects its pending produce requests when it empties its log to continue at the new leader's log start offset.",
+        "The replaced leader's high watermark jumps past the pending offsets, so it acknowledges records that no other replica ever had.",
         "specific to raftkafka; Apache Kafka rejects these requests when the leader changes (D1a)",
     ),
     Rule.SERVE_BELOW_HIGH_WATERMARK: RuleText(
@@ -371,7 +371,7 @@ RULE_TEXTS: Mapping[Rule, RuleText] = {
     ),
     Rule.SERVE_WITHIN_SESSION: RuleText(
         Area.COORDINATOR,
-        "A broker whose session has expired stops serving requests that need current state.",
+        "A broker whose session has expired rejects the requests that only the current leader or coordinator can answer.",
         "A coordinator that was isolated and replaced keeps returning stale offsets to the clients that can still reach it.",
         "the paper, 8: a leader confirms its leadership before it serves a read; Gray and Cheriton, Leases (T11b)",
     ),
@@ -425,7 +425,7 @@ RULE_TEXTS: Mapping[Rule, RuleText] = {
     ),
     Rule.AUTHORIZE_EVERY_FETCH: RuleText(
         Area.AUTHORIZATION,
-        "The broker checks ACLs on every fetch, including for session partitions that an incremental fetch omits.",
+        "The broker checks ACLs on every fetch, also for the partitions of the fetch session that the request does not name.",
         "A consumer whose permission was revoked keeps reading until its fetch session ends.",
         "KIP-227 with KIP-11: a fetch session lists each partition only once",
     ),
@@ -461,7 +461,7 @@ RULE_TEXTS: Mapping[Rule, RuleText] = {
     ),
     Rule.REJECT_LATE_MARKERS: RuleText(
         Area.TRANSACTIONS,
-        "A leader rejects a transaction marker that was sent for another leader epoch, or before a marker that it has already received.",
+        "A leader rejects a transaction marker that was sent for another leader epoch, or sent earlier than one that it already received.",
         "A delayed copy of a marker ends the producer's next transaction, so committed records disappear or aborted ones become visible.",
         "KIP-890 describes the hazard; KIP-320: fencing by leader epoch (T6c)",
     ),

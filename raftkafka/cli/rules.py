@@ -27,6 +27,41 @@ WITHOUT_INVARIANT = {
 }
 """Descriptions of the failures that no invariant detects, by the name of the check that detects them."""
 
+AREA_TERMS = {
+    Area.RAFT: (
+        "These rules protect the metadata log, so a *leader* here is the Raft leader. An *epoch* is what the Raft paper calls a term. "
+        "Data is *durable* once it has been fsynced. In a *pre-vote*, a node asks the voters whether they would elect it."
+    ),
+    Area.CONTROLLER: (
+        "The *ELR* lists the eligible leader replicas, which have left the ISR but still have every committed record. The controller "
+        "*fences* a broker that has stopped sending heartbeats. The *partition epoch* increases with each change of a partition's "
+        "metadata, and the *broker epoch* increases when a broker registers again after a restart."
+    ),
+    Area.REPLICATION: (
+        "A *leader* here is the leader of a partition. It *proposes* each ISR change to the controller, and the change is *pending* until "
+        "the leader knows the outcome. A produce request is *pending* while it waits for its records to be committed. The *ELR* lists the "
+        "replicas that have left the ISR but may still be elected."
+    ),
+    Area.STORAGE: (
+        "*Producer state* is the epoch and the last sequence numbers of each producer. The *clean shutdown marker* is a file that tells "
+        "the next start that the logs need no recovery. The *cleaner* compacts logs, and a *tombstone* is a record that deletes its key."
+    ),
+    Area.COORDINATOR: (
+        "A coordinator stores its state in a partition of an internal topic, which the table calls its *log*. A group's *generation* "
+        "increases with each rebalance. With the consumer protocol of KIP-848, each member has a *member epoch* instead. In a [share "
+        "group](../reference/groups.md#share-groups), the partition leader locks each record for the consumer that receives it."
+    ),
+    Area.AUTHORIZATION: (
+        "In a *fetch session*, the broker remembers a consumer's partitions, so that each Fetch request names only those that have changed."
+    ),
+    Area.TRANSACTIONS: (
+        "A producer asks to commit or abort a transaction with an EndTxn request. The coordinator stores that *decision*, and then has a "
+        "*marker* written to each partition of the transaction. A transaction is *hanging* if it is open in a partition but no "
+        "coordinator will end it. A *zombie* is a producer that has been replaced but is still running."
+    ),
+}
+"""The paragraph above each table of the reference page. It defines the terms that the rules of that area use."""
+
 
 @click.command("rules", epilog="Exit codes: 0 success, 2 unknown rule.")
 @click.argument("name", required=False)
@@ -65,13 +100,14 @@ def rules_document() -> str:
         "",
         fill(
             "Each name links to that smallest run, the rule's *counter-example*. The last column says which check notices the failure "
-            "in it: an [invariant](../internals/invariants.md) of the simulator, such as Q1, or an anomaly of the history checker. "
-            "The [glossary](../reference/glossary.md) defines the terms.",
+            "in it: an [invariant](../internals/invariants.md) of the simulator, such as Q1, or the [checker](../chaos/checker.md) of "
+            "the clients' results, which reports an anomaly such as `lost-write`. The [glossary](../reference/glossary.md) defines "
+            "the terms.",
             width=140,
         ),
     ]
     for area in Area:
-        lines += ["", f"## {area.value.capitalize()}", ""]
+        lines += ["", f"## {area.value.capitalize()}", "", fill(AREA_TERMS[area], width=140), ""]
         lines += ["| name | safety rule | failure without it | detected by |", "| --- | --- | --- | --- |"]
         for rule, text in RULE_TEXTS.items():
             if text.area is area:

@@ -26,12 +26,12 @@ EXCLUSIONS = (
     Exclusion(
         _PRODUCER_STYLES,
         _PRODUCER_STYLES,
-        "These are alternatives for the same producers, because the history checker applies one set of guarantees to a run.",
+        "Each of these workloads configures all producers of a run, because the history checker applies one set of guarantees to a run.",
     ),
     Exclusion(
         ("transactions-v1",),
         ("transactions-v2",),
-        "These are alternatives for the same producers. Half of the runs of transactions-v2 mix both protocol versions.",
+        "Both workloads configure the same transactional producers. Half of the runs of transactions-v2 mix both protocol versions.",
     ),
     Exclusion(
         ("hanging-transactions",),
@@ -66,13 +66,13 @@ OVERLOADS = (
 REQUIREMENTS: Mapping[str, tuple[str, str]] = {
     "lose-disk": ("dynamic-quorum", "A static quorum cannot replace a voter that has lost its disk, in Apache Kafka either."),
     "fail-directory": ("several-log-dirs", "The failure of a node's only log directory is a crash, which other faults cover."),
-    "minority": ("five-nodes", "Two of three nodes are not a minority."),
-    "ring": ("five-nodes", "In a ring of three nodes, every node reaches every other."),
+    "minority": ("five-nodes", "This fault isolates two nodes, which are not a minority in a cluster of three."),
+    "ring": ("five-nodes", "This fault lets each node reach a different majority, but in a ring of three every node reaches every other."),
 }
 """Maps a kind of fault to the condition that each of its runs has, and the reason."""
 
 UNUSED_FAULTS: Mapping[str, str] = {
-    "set": "It needs a config from the plan's author. The conditions and the quota workload vary the configs instead.",
+    "set": "This fault changes a config that the plan's author must choose. In the search, conditions and workloads vary the configs.",
 }
 
 LIMITS: Mapping[str, str] = {
@@ -83,20 +83,26 @@ LIMITS: Mapping[str, str] = {
         "Those two may be the only voters with a committed entry."
     ),
     "min.insync.replicas=1, one replica, or unclean leader elections": (
-        "One fault then loses acknowledged records by design. The profile canary shows that the checkers notice it."
+        "With these settings, one fault can lose acknowledged records by design. The profile canary shows that the checkers notice that."
     ),
     "A producer of the original transaction protocol keeps its epoch after an EndTxn request without a response": (
-        "The late request ends its next transaction, and no broker can tell. The profile late-commit shows this."
+        "If that request arrives late, it ends the producer's next transaction, and no broker can detect that. The profile late-commit "
+        "shows this."
     ),
-    "An outage outlasts delete.retention.ms": "A replica that misses a tombstone or a marker diverges, in Apache Kafka too.",
+    "A replica is down for longer than delete.retention.ms": (
+        "Compaction may remove a tombstone or a transaction marker before the replica has fetched it. The replica then differs from the "
+        "others, in Apache Kafka too."
+    ),
     "Damage to two replicas at once, or damage that no checksum reveals": (
         "A record that is on two replicas survives the loss of only one. The simulator's page has the exact list, under Damaged replicas."
     ),
-    "A run that adds or removes nodes ends its faults for only a majority of the nodes at first": (
+    "A run adds or removes nodes, and also checks that a majority of the nodes recovers while the others still have faults": (
         "Adding or removing a node needs that node, which may not be in this majority."
     ),
     "A reassignment leaves fewer replicas than min.insync.replicas": "One fault would then lose acknowledged records by design.",
-    "A reassignment gives a replica to a broker that is being decommissioned": "It would never finish, in Apache Kafka either.",
+    "A reassignment gives a replica to a broker that is being decommissioned": (
+        "The reassignment would never finish, in Apache Kafka either."
+    ),
 }
 """What no run contains, whatever its rows are, and the reason."""
 

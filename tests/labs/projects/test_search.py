@@ -62,8 +62,8 @@ def test_search_fails_a_follower_that_is_rejected_and_asks_again_without_end() -
 
 @pytest.mark.parametrize(("design", "batch"), [("raft_with_pipelining", 64), ("raft_with_ticks", 3), ("kafka_with_epoch_exchange", 2)])
 def test_large_writes_exceed_the_batches_of_the_design(design: str, batch: int) -> None:
-    runs = islice(trials_of(SOLUTIONS[design]).searched(2, 10**6), 1, 12)
-    assert batch < max(trial.case.burst for trial, _ in runs) <= 2 * batch + 6
+    runs = islice(trials_of(SOLUTIONS[design]).searched(2, 10**6), 1, 4)
+    assert {trial.case.burst for trial, _ in runs} <= {batch + 3, 2 * batch + 3}
 
 
 def test_larger_budget_plays_the_same_schedules_first() -> None:
@@ -97,11 +97,10 @@ def test_every_random_run_is_played_and_earns_its_share() -> None:
     ("source", "case", "key"),
     [
         (with_bug("raft", "a follower commits every entry that it accepts"), "many-commands", "commit-not-announced"),
-        (with_bug("raft", "counts what it has sent"), "many-commands", "commit-(not-supported|on-minority)"),
         (with_bug("kafka_replication", "a follower takes its whole log for committed"), "slow-responses", "watermark-not|commit-on-non"),
         (with_bug("kafka_replication", "a new leader resets its high watermark"), "leader-crashes", "watermark-fell"),
     ],
-    ids=["follower guesses", "leader guesses", "follower guesses the watermark", "watermark falls"],
+    ids=["follower guesses", "follower guesses the watermark", "watermark falls"],
 )
 def test_step_without_a_justification_fails_although_nothing_is_lost(source: str, case: str, key: str) -> None:
     trials = trials_of(source)

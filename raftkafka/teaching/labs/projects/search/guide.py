@@ -66,7 +66,7 @@ class Guide:
         self.steps += run.cost
         batch = player.observer.largest_batch
         if batch + 3 <= MAX_BURST:
-            self._bursts = (batch + 3, batch + 3, min(2 * batch + 3, MAX_BURST), BURSTS[0])
+            self._bursts = (batch + 3, batch + 3, min(2 * batch + 3, MAX_BURST))
         return schedule, run
 
     def _next_schedule(self) -> tuple[Schedule, int]:

@@ -90,7 +90,7 @@ class Player:
     def write_count(self, rng: random.Random, node_id: int) -> int:
         """Returns how many entries to write to a node. Some writes are larger than the student's batches."""
         count = rng.choice((0, 1, 1, 1, 2, 3, 4, self.schedule.burst))
-        return count if len(self.run.nodes[node_id].log) + count <= MAX_LOG_ENTRIES else 1
+        return count if len(self.run.nodes[node_id].log) + count <= MAX_LOG_ENTRIES else min(count, 5)
 
     def hold_type(self, rng: random.Random, node_id: int) -> None:
         """Holds back one type of message to or from a node, until an event happens at that node or at a receiver."""

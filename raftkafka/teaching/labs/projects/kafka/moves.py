@@ -15,7 +15,7 @@ from raftkafka.teaching.labs.projects.checker import common_length
 from raftkafka.teaching.labs.projects.interface import CONTROLLER, name_of
 from raftkafka.teaching.labs.projects.kafka.driver import LEADER_CHANGE_STAGE, KafkaDriver
 from raftkafka.teaching.labs.projects.node import Node
-from raftkafka.teaching.labs.projects.run import ProjectRun
+from raftkafka.teaching.labs.projects.run import DELIVER, DROP, ProjectRun
 from raftkafka.teaching.labs.projects.search.observer import Event
 from raftkafka.teaching.labs.projects.search.player import Link, Player, has_diverged, links_text, log_relation
 from raftkafka.teaching.labs.projects.search.schedule import Schedule
@@ -42,6 +42,7 @@ class KafkaPlayer(Player):
         self._kafka = KafkaDriver(self.run)
         self._checker = self._kafka.checker
         self._controller = self._kafka.controller
+        self.run.rule = lambda target, message: DROP if self.is_lost(message) else DELIVER
 
     def make_move(self, rng: random.Random) -> None:
         if self._checker.stage >= LEADER_CHANGE_STAGE:

@@ -324,6 +324,8 @@ class RaftChecker(Checker):
                 self.report.mistake(node.id, "entry-misplaced", entry=short(entry), index=position + 1)
             elif position and origin[position - 1] != node.log[position - 1]:
                 self.report.mistake(node.id, "conflict-kept", index=position, entry=short(node.log[position - 1]))
+            elif self._leader_logs.get(term, [])[position : position + 1] != [entry]:
+                self.report.mistake(node.id, "entry-not-from-leader", entry=short(entry), index=position + 1, term=term)
 
     # Commits
 

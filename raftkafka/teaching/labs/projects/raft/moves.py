@@ -47,7 +47,7 @@ class RaftPlayer(Player):
         self._voters_need_timers = False
         """Whether an election has succeeded only after the voters' short timers ran, as in a design that responds on a tick."""
         self._sent: dict[Host, dict[Hashable, list[Message]]] = defaultdict(dict)
-        """The first and the last message of each kind, sender and term, by receiver."""
+        """All messages so far, by receiver, and then by sender, kind and term."""
 
     def start(self) -> None:
         self._raft = RaftDriver(self.run, rule=self._fate)
@@ -86,7 +86,11 @@ class RaftPlayer(Player):
         self.run.wait(200)
 
     def check_recovery(self, rng: random.Random) -> None:
-        self._demand_progress(rng, self._checker.leader() if rng.random() < 0.7 else None, [])
+        leader = self._checker.leader()
+        if leader is None or rng.random() < 0.3:
+            self._demand_progress(rng, None, [])
+        else:
+            self._demand_progress(rng, leader, self._diverged_from(leader)[:1])
         self.run.note_network("search-heals")
         self._raft.finish()
 
@@ -166,6 +170,9 @@ class RaftPlayer(Player):
                 self._deliver_newest_requests(rng, node_id)
         if not has_won:
             return
+        if self._memory_of(candidate) > 1 and self._diverged_from(candidate) and rng.random() < 0.25:
+            self._demand_progress(rng, candidate, [rng.choice(self._diverged_from(candidate))])
+            return
         self._replicate(rng, candidate, followers)
         needed = self._checker.majority - 1
         if len(followers) >= needed and rng.random() < 0.4:
@@ -213,6 +220,8 @@ class RaftPlayer(Player):
         with_timers = [follower for follower in followers if rng.random() < (0.55 if is_doomed else 0.85)]
         self._run_timers_of(leader, with_timers)
         ending = rng.random()
+        if self.is_lossy and ending < 0.7:
+            return  # The followers keep their gaps, because the leader has no time to send the lost entries again.
         if ending < 0.15:
             self.run_steps(rng.randrange(12), 100)
         elif ending < 0.35:
@@ -222,7 +231,7 @@ class RaftPlayer(Player):
             self.run.wait(rng.choice((ROUND_TRIP_MS, ROUND_TRIP_MS, 70, 120)))
 
     def _await_repair(self, rng: random.Random, leader: int, followers: list[int]) -> None:
-        """Waits until some followers have a leader's log. If one seems stuck, the move may demand a commit that needs that follower."""
+        """Waits until some followers have a leader's log. If one seems stuck, the move demands a commit that needs that follower."""
         nodes = self.run.nodes
 
         def lagging() -> list[int]:
@@ -230,7 +239,7 @@ class RaftPlayer(Player):
                 return []
             return [follower for follower in followers if nodes[follower].log[-1:] != nodes[leader].log[-1:]]
 
-        if not self.run.wait_until(lambda: not lagging(), REPAIR_MS) and rng.random() < 0.5:
+        if not self.run.wait_until(lambda: not lagging(), REPAIR_MS):
             self._demand_progress(rng, leader, lagging()[:1])
 
     def _demand_progress(self, rng: random.Random, leader: int | None, members: list[int]) -> None:
@@ -304,6 +313,11 @@ class RaftPlayer(Player):
         """Returns the running nodes that act as leaders, including those that have been replaced without knowing it."""
         return [node_id for node_id in self.running_nodes() if node_id in self._checker.leading]
 
+    def _diverged_from(self, node_id: int) -> list[int]:
+        """Returns the nodes whose logs conflict with that of a node."""
+        log = self.run.nodes[node_id].log
+        return [other.id for other in self.run.nodes.values() if has_diverged(other.log, log)]
+
     def _willing_voters(self, candidate: int) -> list[int]:
         """Returns the other running nodes whose logs allow them to vote for a candidate."""
         nodes = self.run.nodes
@@ -320,8 +334,7 @@ class RaftPlayer(Player):
             if node_id == self._checker.leader():
                 weight *= 0.1  # It becomes a candidate only after it has learned of a higher term.
             weight *= 2 ** self._memory_of(node_id)
-            log = self.run.nodes[node_id].log
-            if any(has_diverged(other.log, log) for other in self.run.nodes.values()):
+            if self._diverged_from(node_id):
                 weight *= 2
             weights.append(weight)
         return rng.choices(running, weights)[0]
@@ -366,17 +379,20 @@ class RaftPlayer(Player):
         if message.sender == CLIENT:
             return DELIVER
         key = message.sender, message_kind(message), sender_state_of(message).epoch
-        copies = self._sent[target].setdefault(key, [message])
-        copies[1:] = [message]
+        self._sent[target].setdefault(key, []).append(message)
         if (message.sender, target) not in self._links or (self._delays_vote_requests and message.type == "RequestVote"):
             return DROP
-        is_from_winner = message.type == "AppendEntries" and message.term > self._term_before_election
-        return DROP if is_from_winner and target in self._unreached else DELIVER
+        if message.type == "AppendEntries" and message.term > self._term_before_election and target in self._unreached:
+            return DROP
+        # A lost vote would only make the move longer, because the candidate tries again.
+        return DROP if message.type.startswith("AppendEntries") and self.is_lost(message) else DELIVER
 
     def _deliver_late_copies(self, rng: random.Random, node_id: int) -> None:
         """Delivers some earlier messages to a node, whether or not they have arrived before. All are of one type, or of any."""
         term = self.run.nodes[node_id].stored["current_term"]
-        messages = [message for copies in self._sent[node_id].values() for message in copies]
+        messages = []
+        for alike in self._sent[node_id].values():
+            messages += dict.fromkeys((alike[0], rng.choice(alike), alike[-1]))
         # A higher term would mostly end what the move is about.
         lowest, highest = rng.choices([(0, term), (term, term), (term - 1, term + 1), (0, math.inf)], weights=(5, 3, 1, 1))[0]
         messages = [message for message in messages if lowest <= sender_state_of(message).epoch <= highest]
@@ -389,22 +405,22 @@ class RaftPlayer(Player):
     def _deliver_old_responses(self, leader: int) -> None:
         """Delivers the last message of each kind that each node sent to a leader in each of that leader's earlier terms."""
         current_term = self.run.nodes[leader].stored["current_term"]
-        for copies in list(self._sent[leader].values()):
-            term = sender_state_of(copies[-1]).epoch
+        for alike in list(self._sent[leader].values()):
+            term = sender_state_of(alike[-1]).epoch
             if term < current_term and self._checker.leaders.get(term) == leader:
-                self.run.deliver_copy(leader, copies[-1])
+                self.run.deliver_copy(leader, alike[-1])
 
     def _deliver_last_request_of_former_leader(self, follower: int, leader: int) -> None:
         """If a follower has not learned of a leader's term yet, delivers the last AppendEntries of the term that it is in."""
         term = self.run.nodes[follower].stored["current_term"]
         if term < self.run.nodes[leader].stored["current_term"]:
-            for copies in list(self._sent[follower].values()):
-                if copies[-1].type == "AppendEntries" and copies[-1].term == term:
-                    self.run.deliver_copy(follower, copies[-1])
+            for alike in list(self._sent[follower].values()):
+                if alike[-1].type == "AppendEntries" and alike[-1].term == term:
+                    self.run.deliver_copy(follower, alike[-1])
 
     def _deliver_newest_requests(self, rng: random.Random, node_id: int) -> None:
         """Delivers some of the requests for a node's vote that have the highest term."""
-        requests = [copies[-1] for copies in self._sent[node_id].values() if copies[-1].type == "RequestVote"]
+        requests = [alike[-1] for alike in self._sent[node_id].values() if alike[-1].type == "RequestVote"]
         newest_term = max((request.term for request in requests), default=0)
         for request in requests:
             if request.term == newest_term and rng.random() < 0.8:

@@ -10,7 +10,7 @@ from raftkafka.base.texts import joined, phrase
 from raftkafka.simulation.faults import Fault
 from raftkafka.simulation.holds import Envelope, Hold
 from raftkafka.teaching.labs.projects.checker import common_length
-from raftkafka.teaching.labs.projects.interface import CLIENT, Entry, Host, name_of
+from raftkafka.teaching.labs.projects.interface import CLIENT, Entry, Host, Message, name_of
 from raftkafka.teaching.labs.projects.run import ProjectRun
 from raftkafka.teaching.labs.projects.search.observer import Event, Observer
 from raftkafka.teaching.labs.projects.search.schedule import Schedule
@@ -22,6 +22,8 @@ MAX_LOG_ENTRIES = 160
 """A move makes a large write only while the log stays below this length, because every step with a long log costs more."""
 PATIENCE_PER_ENTRY_MS = 400
 """The handouts' time limits are for short logs. A correct node may repair a long log at a rate of one entry for each heartbeat."""
+LOSSY_SHARE = 0.2
+"""The share of moves in which the network loses single messages."""
 HOLD_MOVES = 5
 """A hold whose event does not happen ends after this many moves."""
 
@@ -39,6 +41,8 @@ class Player:
         self.down: dict[int, Fault] = {}
         """The nodes that are crashed or paused."""
         self._move_count = 0
+        self._loss_share = 0.0
+        self._loss_rng = random.Random(0)
         self._holds: list[tuple[int, Callable[[], None]]] = []
         """The move before which each hold must end, and the function that ends it."""
         run.watcher = self.observer
@@ -76,6 +80,7 @@ class Player:
         for move in self.schedule.moves:
             self._move_count += 1
             self._end_holds(self._move_count)
+            self._choose_losses(random.Random(f"losses/{move}"))
             self.make_move(random.Random(move))
             after_move(self)
         rng = random.Random(f"recovery/{self.schedule.moves[-1]}")
@@ -127,6 +132,15 @@ class Player:
         self.observer.listeners.append(release_after_event)
         self._holds.append((self._move_count + HOLD_MOVES, release))
 
+    @property
+    def is_lossy(self) -> bool:
+        """Whether the network loses many messages in this move, on links that are otherwise open."""
+        return self._loss_share > 0
+
+    def is_lost(self, message: Message) -> bool:
+        """Returns whether the network loses a message."""
+        return self.is_lossy and message.sender != CLIENT and self._loss_rng.random() < self._loss_share
+
     def stop(self, node_id: int, kind: str) -> None:
         """Crashes or pauses a node, right after the last step of the run so far."""
         if node_id not in self.down:
@@ -138,8 +152,9 @@ class Player:
             self.run.end(self.down.pop(node_id))
 
     def end_faults_on(self, node_ids: Iterable[int]) -> None:
-        """Prepares a check of progress: revives these nodes, ends the holds, and allows time for the repair of the logs."""
+        """Prepares a check of progress: revives these nodes, ends the holds and losses, and allows time for the repair of the logs."""
         self._end_holds(self._move_count + HOLD_MOVES)
+        self._loss_share = 0.0
         for node_id in node_ids:
             self.revive(node_id)
         longest_log = max(len(node.log) for node in self.run.nodes.values())
@@ -160,6 +175,12 @@ class Player:
         """Runs until the nodes have made this many steps."""
         last_step = self.observer.step_count + count
         self.run.wait_until(lambda: self.observer.step_count >= last_step, timeout_ms)
+
+    def _choose_losses(self, rng: random.Random) -> None:
+        self._loss_rng = rng
+        self._loss_share = rng.choice((0.3, 0.5)) if rng.random() < LOSSY_SHARE else 0.0
+        if self._loss_share:
+            self.run.note_network("search-loses", percent=round(100 * self._loss_share))
 
     def _end_holds(self, move: int) -> None:
         for last_move, release in self._holds:

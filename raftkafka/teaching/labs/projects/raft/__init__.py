@@ -1,5 +1,5 @@
 """The Raft project.
 
 Read in this order: `checker` has the rules of the protocol, and `evidence` works out what each node can know. `driver` has the steps
-that cases are made of, `cases` has the stages, and `moves` has what the search can do.
+that cases are made of, `cases` has the stages, and `moves` has what the search can do, with the help of `survey` and `late_copies`.
 """

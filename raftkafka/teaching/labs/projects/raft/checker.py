@@ -210,7 +210,7 @@ class RaftChecker(Checker):
         self._count_vote(node, node.id, request.term)
 
     def _check_vote(self, node: Node, candidate: int, term: int) -> None:
-        values = {"candidate": name_of(candidate), "term": term}
+        values: dict[str, Any] = {"candidate": name_of(candidate), "term": term}
         is_eligible, request = self._eligible.get((node.id, candidate, term)), node.handling
         if request is not None and request.type == "RequestVote" and request.term > node.stored["current_term"]:
             self.report.mistake(node.id, "term-not-updated", type=request.type, term=request.term, current=node.stored["current_term"])

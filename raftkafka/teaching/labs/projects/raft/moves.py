@@ -1,25 +1,24 @@
 """The moves of the search in the Raft project.
 
 Most moves let one node win an election or stay the leader, give it commands, and let it reach only some followers. A few such moves make
-logs that differ in every way that the protocol allows. Since the network may delay and duplicate any message, a move can also deliver a
-copy of any earlier message at the moment when its receiver has changed.
+logs that differ in every way that the protocol allows. `survey` chooses the nodes, and `late_copies` adds old messages. The probabilities
+have no meaning of their own: they were tuned so that the search finds the bugs of `tests/labs/projects` in few steps.
 """
 
 from __future__ import annotations
 
-import math
 import random
-from collections import defaultdict
 from collections.abc import Hashable, Mapping, Sequence
 from itertools import combinations
 
-from raftkafka.teaching.labs.projects.checker import common_length
-from raftkafka.teaching.labs.projects.interface import CLIENT, Entry, Host, Message, sender_state_of
-from raftkafka.teaching.labs.projects.raft.checker import CRASH_STAGE, last_entry_of
+from raftkafka.teaching.labs.projects.interface import CLIENT, Host, Message
+from raftkafka.teaching.labs.projects.raft.checker import CRASH_STAGE, RaftChecker
 from raftkafka.teaching.labs.projects.raft.driver import RaftDriver
+from raftkafka.teaching.labs.projects.raft.late_copies import LateCopies
+from raftkafka.teaching.labs.projects.raft.survey import Survey
 from raftkafka.teaching.labs.projects.run import DELIVER, DROP, ProjectRun
-from raftkafka.teaching.labs.projects.search.observer import Event, message_kind
-from raftkafka.teaching.labs.projects.search.player import Link, Player, has_diverged, links_text, log_relation
+from raftkafka.teaching.labs.projects.search.observer import Event
+from raftkafka.teaching.labs.projects.search.player import Link, Player, links_text
 from raftkafka.teaching.labs.projects.search.schedule import Schedule
 
 ELECTION_MS = 900
@@ -30,14 +29,19 @@ WRITE_MS = 5
 """By then, most commands have reached the leader, and few responses have."""
 HEARTBEAT_MS = 110
 """Long enough for one heartbeat in nearly every design."""
-LATE_COPIES = 8
 
 
 class RaftPlayer(Player):
+    """Plays a schedule of the Raft project."""
+
     RECOVERY_SHARE = 0.35
 
     def __init__(self, run: ProjectRun, schedule: Schedule) -> None:
         super().__init__(run, schedule)
+        assert isinstance(run.checker, RaftChecker)
+        self._checker = run.checker
+        self._survey = Survey(self, run.checker)
+        self._late = LateCopies(run, run.checker)
         self._links: set[Link] = set()
         """The links that deliver messages."""
         self._unreached: set[int] = set()
@@ -46,12 +50,9 @@ class RaftPlayer(Player):
         self._delays_vote_requests = False
         self._voters_need_timers = False
         """Whether an election has succeeded only after the voters' short timers ran, as in a design that responds on a tick."""
-        self._sent: dict[Host, dict[Hashable, list[Message]]] = defaultdict(dict)
-        """All messages so far, by receiver, and then by sender, kind and term."""
 
     def start(self) -> None:
         self._raft = RaftDriver(self.run, rule=self._fate)
-        self._checker = self._raft.checker
 
     def make_move(self, rng: random.Random) -> None:
         if self._checker.stage >= CRASH_STAGE:
@@ -65,14 +66,14 @@ class RaftPlayer(Player):
             for event in events:
                 if event in late_events and late_rng.random() < 0.6:
                     late_events.remove(event)
-                    self._deliver_late_copies(late_rng, actor)
+                    self._late.deliver_some(late_rng, actor)
 
         self.observer.listeners.append(send_copies_after_event)
         self._lead(rng)
         self.observer.listeners.remove(send_copies_after_event)
         if rng.random() < 0.35:
-            for node_id in rng.choices([*self._leaders(), *self.running_nodes()], k=2):
-                self._deliver_late_copies(rng, node_id)
+            for node_id in rng.choices([*self._survey.leaders(), *self.running_nodes()], k=2):
+                self._late.deliver_some(rng, node_id)
             self.run.wait(ROUND_TRIP_MS)
 
     def measure_batches(self) -> None:
@@ -90,58 +91,18 @@ class RaftPlayer(Player):
         if leader is None or rng.random() < 0.3:
             self._demand_progress(rng, None, [])
         else:
-            self._demand_progress(rng, leader, self._diverged_from(leader)[:1])
+            self._demand_progress(rng, leader, self._survey.diverged_from(leader)[:1])
         self.run.note_network("search-heals")
         self._raft.finish()
 
     def situation(self) -> Mapping[str, Hashable]:
-        checker = self._checker
-        nodes = self.run.nodes
-        newest_term = max(node.stored["current_term"] for node in nodes.values())
-        election = len(nodes), len(checker.candidates[newest_term]), newest_term in checker.leaders, len(self._leaders()), bool(self.down)
-        leader = checker.leader()
-        if leader is None:
-            return {"election": election}
-        log = nodes[leader].log
-        relations = frozenset(log_relation(node.log, log) for node in nodes.values() if node.id != leader)
-        uncommitted_terms = {term for term, _ in log[len(checker.committed) :]}
-        has_old_uncommitted = bool(uncommitted_terms - {checker.leading[leader]})
-        return {
-            "election": election,
-            "logs": (len(nodes), relations, has_old_uncommitted, len(log) > self.schedule.burst),
-            "divergence": max(self._divergence(node.log, log) for node in nodes.values()),
-            "memories": (self._memory_of(leader), max(self._memory_of(node_id) for node_id in nodes if node_id != leader)),
-        }
-
-    def _divergence(self, log: list[Entry], leader_log: list[Entry]) -> tuple[int, bool, bool, bool]:
-        """Returns how hard a log is to repair.
-
-        That is in how many terms it has diverged, whether other entries are committed there, whether the first of those terms also has
-        matching entries, and whether it has more than a batch of them.
-        """
-        matching = common_length(log, leader_log)
-        if matching == len(log):
-            return 0, False, False, False
-        terms = [term for term, _ in log]
-        matching_in_term = matching - terms.index(terms[matching])
-        is_overruled = len(self._checker.committed) > matching
-        return min(2, len(set(terms[matching:]))), is_overruled, matching_in_term > 0, matching_in_term >= self.schedule.burst
-
-    def _memory_of(self, node_id: int) -> int:
-        """Returns how wrong the memories of a former leader are, from 0 to 4. They are worst if another node has what it has lost."""
-        lost = self.observer.lost_as_leader.get(node_id)
-        if lost is None:
-            return 1 if node_id in self.observer.former_leaders else 0
-        is_shorter = len(self.run.nodes[node_id].log) < len(lost)
-        is_elsewhere = any(node.log[-1:] == lost[-1:] for node in self.run.nodes.values())
-        if not is_shorter:
-            return 2
-        return 4 if is_elsewhere else 3
+        return self._survey.situation()
 
     # Elections and replication
 
     def _lead(self, rng: random.Random) -> None:
-        leaders = self._leaders()
+        """Makes the main part of a move, which is one of four kinds."""
+        leaders = self._survey.leaders()
         kinds = ("elect", "replicate", "compete", "roam")
         weights = (4, 1, 3, 2) if self._checker.stage == 1 else (10, 8, 1, 1)
         (kind,) = rng.choices(kinds, weights)
@@ -152,26 +113,26 @@ class RaftPlayer(Player):
         elif kind == "replicate" and leaders:
             newest = self._checker.leader()
             leader = newest if newest in leaders and rng.random() < 0.8 else rng.choice(leaders)
-            self._replicate(rng, leader, self._choose_followers(rng, leader))
+            self._replicate(rng, leader, self._survey.choose_followers(rng, leader))
         else:
             self._elect(rng)
 
     def _elect(self, rng: random.Random) -> None:
         """Lets one node ask some others for their votes. If it wins, it replicates to a set of followers that is chosen separately."""
-        candidate = self._choose_candidate(rng)
-        voters = self._choose_voters(rng, candidate)
-        followers = self._choose_followers(rng, candidate)
+        candidate = self._survey.choose_candidate(rng)
+        voters = self._survey.choose_voters(rng, candidate)
+        followers = self._survey.choose_followers(rng, candidate)
         self._connect(_star(candidate, voters))
         self._unreached = set(voters) - set(followers)
         self._term_before_election = max(self._checker.leaders, default=0)
         has_won = self._await_election(candidate, voters)
         for node_id in self.running_nodes():
             if node_id != candidate and node_id not in voters and rng.random() < 0.5:
-                self._deliver_newest_requests(rng, node_id)
+                self._late.deliver_newest_vote_requests(rng, node_id)
         if not has_won:
             return
-        if self._memory_of(candidate) > 1 and self._diverged_from(candidate) and rng.random() < 0.25:
-            self._demand_progress(rng, candidate, [rng.choice(self._diverged_from(candidate))])
+        if self._survey.memory_of(candidate) > 1 and self._survey.diverged_from(candidate) and rng.random() < 0.25:
+            self._demand_progress(rng, candidate, [rng.choice(self._survey.diverged_from(candidate))])
             return
         self._replicate(rng, candidate, followers)
         needed = self._checker.majority - 1
@@ -181,7 +142,7 @@ class RaftPlayer(Player):
 
     def _await_election(self, candidate: int, voters: list[int]) -> bool:
         """Runs until a candidate has won or probably never will. Other timers wait if possible, so that they start no elections."""
-        willing = set(voters) & set(self._willing_voters(candidate))
+        willing = set(voters) & set(self._survey.willing_voters(candidate))
         can_win = len(willing) + 1 >= self._checker.majority
 
         def has_won() -> bool:
@@ -208,13 +169,13 @@ class RaftPlayer(Player):
         self._run_timers_of(leader, [])
         for follower in followers:
             if rng.random() < 0.4:
-                self._deliver_last_request_of_former_leader(follower, leader)
+                self._late.deliver_last_request_of_former_leader(follower, leader)
         if rng.random() < 0.15:
             self.run.wait(rng.choice((ROUND_TRIP_MS, 70)))
         self._write(rng, leader, is_doomed=is_doomed)
         self.run.wait(WRITE_MS)
         if rng.random() < (0.7 if leader in self.observer.lost_as_leader else 0.3):
-            self._deliver_old_responses(leader)
+            self._late.deliver_old_responses(leader)
         self.run.wait(WRITE_MS)
         # A follower without timers keeps whatever it has put off, such as a sync or a response, until a later move.
         with_timers = [follower for follower in followers if rng.random() < (0.55 if is_doomed else 0.85)]
@@ -291,8 +252,8 @@ class RaftPlayer(Player):
         self._connect(links)
         self.run.favour(None)
         for node_id in copies_for:
-            self._deliver_newest_requests(rng, node_id)
-        self._write(rng, rng.choice([*self._leaders(), *self.running_nodes()]))
+            self._late.deliver_newest_vote_requests(rng, node_id)
+        self._write(rng, rng.choice([*self._survey.leaders(), *self.running_nodes()]))
         if rng.random() < 0.5:
             self.run_steps(rng.randrange(1, 20), 350)
         else:
@@ -305,70 +266,12 @@ class RaftPlayer(Player):
         extra = rng.choice((0, 2, 4)) if is_doomed else 0
         self._raft.write(node_id, self.write_count(rng, node_id) + extra)
         if rng.random() < 0.2:
-            self._raft.write(rng.choice([*self._leaders(), *self.running_nodes()]))
-
-    # Choices
-
-    def _leaders(self) -> list[int]:
-        """Returns the running nodes that act as leaders, including those that have been replaced without knowing it."""
-        return [node_id for node_id in self.running_nodes() if node_id in self._checker.leading]
-
-    def _diverged_from(self, node_id: int) -> list[int]:
-        """Returns the nodes whose logs conflict with that of a node."""
-        log = self.run.nodes[node_id].log
-        return [other.id for other in self.run.nodes.values() if has_diverged(other.log, log)]
-
-    def _willing_voters(self, candidate: int) -> list[int]:
-        """Returns the other running nodes whose logs allow them to vote for a candidate."""
-        nodes = self.run.nodes
-        last_entry = last_entry_of(nodes[candidate].log)
-        return [voter for voter in self.running_nodes() if voter != candidate and last_entry_of(nodes[voter].log) <= last_entry]
-
-    def _choose_candidate(self, rng: random.Random) -> int:
-        """Prefers a node that can win, one that has led before, and one whose log would overwrite entries of others."""
-        running = self.running_nodes()
-        weights = []
-        for node_id in running:
-            willing = self._willing_voters(node_id)
-            weight = 1.0 if len(willing) + 1 >= self._checker.majority else 0.12
-            if node_id == self._checker.leader():
-                weight *= 0.1  # It becomes a candidate only after it has learned of a higher term.
-            weight *= 2 ** self._memory_of(node_id)
-            if self._diverged_from(node_id):
-                weight *= 2
-            weights.append(weight)
-        return rng.choices(running, weights)[0]
-
-    def _choose_voters(self, rng: random.Random, candidate: int) -> list[int]:
-        """Mostly returns just enough nodes that can vote for a candidate."""
-        others = [node_id for node_id in self.running_nodes() if node_id != candidate]
-        willing = self._willing_voters(candidate)
-        needed = self._checker.majority - 1
-        if len(willing) < needed or rng.random() < 0.25:
-            return rng.sample(others, rng.randint(min(1, len(others)), len(others)))
-        without_leaders = [voter for voter in willing if voter not in self._checker.leading]
-        return rng.sample(without_leaders if len(without_leaders) >= needed and rng.random() < 0.7 else willing, needed)
-
-    def _choose_followers(self, rng: random.Random, leader: int) -> list[int]:
-        """Mostly returns one follower less than a commit needs, or just enough.
-
-        It prefers a follower whose log has diverged. Sometimes it saves that follower until the leader has committed other entries there.
-        """
-        others = [node_id for node_id in self.running_nodes() if node_id != leader]
-        needed = self._checker.majority - 1
-        count = rng.choice((0, needed - 1, needed - 1, needed, needed, needed, needed + 1, len(others)))
-        log = self.run.nodes[leader].log
-        ranks = {other: rng.random() for other in others}
-        saves_diverged = rng.random() < 0.4
-        for other in others:
-            other_log = self.run.nodes[other].log
-            if has_diverged(other_log, log):
-                ranks[other] *= 3 if saves_diverged and not has_diverged(other_log, self._checker.committed) else 1 / 3
-        return sorted(others, key=ranks.__getitem__)[:count]
+            self._raft.write(rng.choice([*self._survey.leaders(), *self.running_nodes()]))
 
     # The network and the machines
 
     def _connect(self, links: set[Link]) -> None:
+        """Lets only these links deliver messages, and ends the restrictions of the previous election."""
         self._unreached = set()
         self._delays_vote_requests = False
         if links != self._links:
@@ -376,55 +279,16 @@ class RaftPlayer(Player):
             self.run.note_network("search-connects", links=links_text(links))
 
     def _fate(self, target: Host, message: Message) -> Sequence[int]:
+        """Decides whether the network delivers a message now. It may deliver a copy later in either case."""
         if message.sender == CLIENT:
             return DELIVER
-        key = message.sender, message_kind(message), sender_state_of(message).epoch
-        self._sent[target].setdefault(key, []).append(message)
+        self._late.remember(target, message)
         if (message.sender, target) not in self._links or (self._delays_vote_requests and message.type == "RequestVote"):
             return DROP
         if message.type == "AppendEntries" and message.term > self._term_before_election and target in self._unreached:
             return DROP
         # A lost vote would only make the move longer, because the candidate tries again.
         return DROP if message.type.startswith("AppendEntries") and self.is_lost(message) else DELIVER
-
-    def _deliver_late_copies(self, rng: random.Random, node_id: int) -> None:
-        """Delivers some earlier messages to a node, whether or not they have arrived before. All are of one type, or of any."""
-        term = self.run.nodes[node_id].stored["current_term"]
-        messages = []
-        for alike in self._sent[node_id].values():
-            messages += dict.fromkeys((alike[0], rng.choice(alike), alike[-1]))
-        # A higher term would mostly end what the move is about.
-        lowest, highest = rng.choices([(0, term), (term, term), (term - 1, term + 1), (0, math.inf)], weights=(5, 3, 1, 1))[0]
-        messages = [message for message in messages if lowest <= sender_state_of(message).epoch <= highest]
-        if messages and rng.random() < 0.6:
-            message_type = rng.choice(messages).type
-            messages = [message for message in messages if message.type == message_type]
-        for message in rng.sample(messages, min(LATE_COPIES, len(messages))):
-            self.run.deliver_copy(node_id, message)
-
-    def _deliver_old_responses(self, leader: int) -> None:
-        """Delivers the last message of each kind that each node sent to a leader in each of that leader's earlier terms."""
-        current_term = self.run.nodes[leader].stored["current_term"]
-        for alike in list(self._sent[leader].values()):
-            term = sender_state_of(alike[-1]).epoch
-            if term < current_term and self._checker.leaders.get(term) == leader:
-                self.run.deliver_copy(leader, alike[-1])
-
-    def _deliver_last_request_of_former_leader(self, follower: int, leader: int) -> None:
-        """If a follower has not learned of a leader's term yet, delivers the last AppendEntries of the term that it is in."""
-        term = self.run.nodes[follower].stored["current_term"]
-        if term < self.run.nodes[leader].stored["current_term"]:
-            for alike in list(self._sent[follower].values()):
-                if alike[-1].type == "AppendEntries" and alike[-1].term == term:
-                    self.run.deliver_copy(follower, alike[-1])
-
-    def _deliver_newest_requests(self, rng: random.Random, node_id: int) -> None:
-        """Delivers some of the requests for a node's vote that have the highest term."""
-        requests = [alike[-1] for alike in self._sent[node_id].values() if alike[-1].type == "RequestVote"]
-        newest_term = max((request.term for request in requests), default=0)
-        for request in requests:
-            if request.term == newest_term and rng.random() < 0.8:
-                self.run.deliver_copy(node_id, request)
 
     def _crash_and_restart(self, rng: random.Random) -> None:
         """Cuts the power of some nodes, mostly of the one that made the last step. Most of them restart at once."""
@@ -435,12 +299,12 @@ class RaftPlayer(Player):
             running = self.running_nodes()
             some = rng.sample(running, rng.randint(1, len(running)))
             last = [self.observer.last_node]
-            for node_id in rng.choice((last, last, last, self._leaders(), some, running)):
+            for node_id in rng.choice((last, last, last, self._survey.leaders(), some, running)):
                 self.stop(node_id, "power-off")
                 if rng.random() < 0.8 or len(self.down) >= self._checker.majority:
                     self.revive(node_id)
                     if rng.random() < 0.4:
-                        self._deliver_late_copies(rng, node_id)
+                        self._late.deliver_some(rng, node_id)
 
 
 def _star(center: int, others: Sequence[int]) -> set[Link]:

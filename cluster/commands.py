@@ -258,7 +258,11 @@ def clean(*, name: str) -> None:
             delete_cluster(directory)
         forget(directory)
         remove_empty_directory(directory)
-    print(f"cluster {name} and its data were deleted." if exists or was_interrupted else f"there is no cluster {name}: nothing to delete.")
+    if exists or was_interrupted:
+        print(f"cluster {name} and its data were deleted.")
+    else:
+        print(f"there is no cluster {name}: nothing to delete. Only {directory.parent} was searched.")
+        print("If you started the cluster in another folder, run this command there.")
 
 
 def kill(*, name: str, node_id: int) -> None:

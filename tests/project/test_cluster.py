@@ -300,6 +300,14 @@ def test_clean_ignores_a_directory_that_is_not_a_cluster(
     assert "there is no cluster thesis: nothing to delete." in capsys.readouterr().out
 
 
+def test_clean_in_another_folder_says_where_it_looked(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path))
+    commands.clean(name="dev")
+    assert f"Only {tmp_path} was searched." in capsys.readouterr().out
+
+
 def test_clean_deletes_only_cluster_files_and_lists_the_rest(layout: ClusterLayout, capsys: pytest.CaptureFixture[str]) -> None:
     for node in layout.nodes:
         write_node_files(layout, node)

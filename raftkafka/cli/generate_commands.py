@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import sys
 from pathlib import Path
@@ -14,6 +15,8 @@ from raftkafka.cli.help_sections import SectionedGroup
 
 LEFT_BY_RUNS = frozenset({"target", "reports", ".venv", "__pycache__"})
 """The folders that a build or a chaos run leaves in an example. They are not part of it."""
+LINK_TO_MANUAL = re.compile(r"\[(?P<text>[^\]]+)\]\(\.\./\.\./(?P<page>docs/[^)#]+)[^)]*\)")
+"""A Markdown link from an example to a page of the manual. It works only in a checkout."""
 
 
 @click.group("generate", cls=SectionedGroup)
@@ -106,6 +109,14 @@ def _copy_example(source: Path, directory: Path) -> list[str]:
         relative = path.relative_to(source)
         if path.is_file() and LEFT_BY_RUNS.isdisjoint(relative.parts):
             (directory / relative).parent.mkdir(parents=True, exist_ok=True)
-            shutil.copyfile(path, directory / relative)
+            if path.suffix == ".md":
+                (directory / relative).write_text(_without_links_to_manual(path.read_text(encoding="utf-8")), encoding="utf-8")
+            else:
+                shutil.copyfile(path, directory / relative)
             written.append(str(relative))
     return sorted(written)
+
+
+def _without_links_to_manual(markdown: str) -> str:
+    """Replaces each link to the manual with the name of its page, because an installation does not include the manual."""
+    return LINK_TO_MANUAL.sub(r"\g<text> (see `\g<page>` in raftkafka's repository)", markdown)

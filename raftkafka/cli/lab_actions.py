@@ -157,9 +157,8 @@ class LabActions:
         def record(submission: Submission, report: Report) -> None:
             report = namesakes.reviewed(submission, report)
             reports[submission] = attrs.evolve(report, trace=None)
-            click.echo(
-                printable_lines(f"{report.score:>3}  {report.status:<12}  {report.lab:<14}  {submission.file or submission.student.name}")
-            )
+            subject = submission.file or namesakes.name_of(submission.student)
+            click.echo(printable_lines(f"{report.score:>3}  {report.status:<12}  {report.lab:<14}  {subject}"))
 
         for each in handed_in.submissions:
             if each.source is None:
@@ -180,7 +179,8 @@ class LabActions:
         for notice in notices:
             click.echo(printable_lines(notice))
         write_grades(Gradebook(handed_in, reports, assigned, self._language), outputs)
-        click.echo(self._say("graded", count=len(reports), files=", ".join(map(str, outputs.paths))))
+        file_count = sum(1 for submission in reports if submission.file)  # A student without a file has a report too.
+        click.echo(self._say("graded", count=file_count, files=", ".join(map(str, outputs.paths))))
 
     def gradescope(self, path: Path, *, assigned: Sequence[str], seeds: int, container_mb: int, timeout_minutes: int) -> None:
         """Writes the zip of an autograder."""

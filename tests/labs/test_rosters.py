@@ -114,6 +114,8 @@ def test_namesakes_are_ambiguous_and_not_missing(tmp_path: Path, monkeypatch: py
     assert "unreadable" in rows[-1]["summary"]
     students = list(csv.DictReader(Path("grades-by-student.csv").read_text(encoding="utf-8-sig").splitlines()))
     assert len({row["student"] for row in students}) == len(rows)
+    assert all(f"  {row['student']}\n" in done.output for row in rows if not row["file"])
+    assert f"Graded {accounts} submissions" in done.output
     assert [(row["total"], "no lab file" in row["notes"]) for row in students[: namesakes + 1]] == [("", False)] * namesakes + [("0", True)]
 
 

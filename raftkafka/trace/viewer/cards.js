@@ -59,7 +59,7 @@ function termDial(replica, timer) {
   const ring = (className, more) => tag("circle", { class: className, cx: 25, cy: 25, r: TIMER_RADIUS, ...more });
   return tag("svg", { class: `dial ${epochClass(replica.epoch)}`, width: 50, height: 50 }, ring("face"),
     timer && ring(classes("timer", timer.share < 0.3 && "low"), { "stroke-dasharray": `${timer.share * length} ${length}`, transform: "rotate(-90 25 25)" }),
-    tag("text", { class: "word", x: 25, y: 17 }, "term"), tag("text", { class: "term", x: 25, y: 31 }, replica.epoch));
+    tag("text", { class: "word", x: 25, y: 17 }, t("raft.term")), tag("text", { class: "term", x: 25, y: 31 }, replica.epoch));
 }
 
 function raftCard(scene, broker) {

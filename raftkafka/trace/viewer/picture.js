@@ -8,6 +8,7 @@ function drawPicture() {
   const scene = sceneAt(shownSubject(), state.cursor);
   const picture = element("picture");
   const room = element("cluster").clientWidth;
+  if (room === 0) return; // The viewer is hidden. It is drawn again when it gets a size.
   const selection = shownMessages();
   const clients = scene.isRaft || !shownFocus.clients ? [] : clientsThatFit(clientsAt(scene.subject, scene.at), Math.floor(room / CLIENT_WIDTH));
   const share = room / model.nodes.length;
@@ -50,7 +51,7 @@ function logFacts({ subject, isRaft, leader, brokers, minIsr, elr, groups, clust
   const controller = brokers.find((broker) => broker.controls === "current");
   const faults = clusterFaults.map((fault) => badge("problem", faultName(fault.kind)));
   const leading = item(t(isRaft ? "raft.leader" : "leader.current"), leader?.name ?? t("log.none"), !leader);
-  if (isRaft) return [tag("h3", {}, t("log.metadata")), leading, leader && item("term", leader.replica.epoch), faults, viewer.onMessage && tag("span", { class: "aside" }, t("lab.raftHint"))];
+  if (isRaft) return [tag("h3", {}, t(trace.is_project ? "log.raft" : "log.metadata")), leading, leader && item(t("raft.term"), leader.replica.epoch), faults, viewer.onMessage && tag("span", { class: "aside" }, t("lab.raftHint"))];
   return [
     tag("h3", {}, t("log.replicas", { subject })), leading,
     leader && [item(t("log.leaderEpoch"), leader.replica.epoch), item("ISR", nodeList(leader.replica.isr), leader.replica.isr.length < minIsr)],

@@ -96,7 +96,7 @@ function alignedLogs(scene, room) {
     y += (replicas.length > 3 && !scene.isRaft ? LOG_ROW - 5 : LOG_ROW) + (broker.truncated ? RECORD_HEIGHT + 4 : 0) + (scene.isRaft ? 4 : 0);
     return row;
   });
-  const indexes = scene.isRaft && tag("g", { class: "indexes", transform: `translate(${left} 8)` }, !isNarrow && tag("text", { class: "axis", x: -left }, "index"),
+  const indexes = scene.isRaft && tag("g", { class: "indexes", transform: `translate(${left} 8)` }, !isNarrow && tag("text", { class: "axis", x: -left }, t("raft.index")),
     columns.map((offset, index) => offset !== null && tag("text", { x: (index + 0.5) * width }, offset + 1)));
   const commits = scene.groups.filter((group) => group.offset !== null).map((group) => commitMarker(group, layout, y - 16));
   return tag("svg", { width: room, height: y - (commits.length ? 2 : 12) }, indexes, rows, commits);
@@ -121,7 +121,7 @@ function outlinedEntries({ subject, brokers, at }) {
   for (const { name, replica } of brokers) {
     const content = offset !== null && replica && offset >= replica.start && offset < replica.end && contentAt(subject, name, offset, at);
     if (!content) continue;
-    const text = `term ${epochOf(replica, offset)}, ${contentText(content)}`;
+    const text = `${t("raft.term")} ${epochOf(replica, offset)}, ${contentText(content)}`;
     holders.set(text, [...holders.get(text) ?? [], name]);
   }
   return [...holders].map(([text, names]) => tag("p", { class: "entry" }, tag("b", {}, t("log.entry", { index: offset + 1, nodes: names.join(", ") })), ` ${text}`));

@@ -60,12 +60,15 @@ function messageLabel(message, subject) {
 }
 
 function raftDetail({ name, isResponse, text }) {
-  if (trace.is_project) return text.split(" (")[0]; // The message of a student's node has a label, and then its own fields.
+  if (trace.is_project) {
+    const [label] = text.split(" ("); // The message of a student's node has a label, and then its own fields.
+    return label.replace(/^(term|index)(?= \d)/, (word) => t(`raft.${word}`)).replace(/^heartbeat$/, t("message.heartbeat"));
+  }
   if (isResponse && name === "Append") return t(text.includes("accepted") ? "message.success" : "message.rejected");
   if (isResponse) return name === "Snapshot" ? "" : t(text.includes("granted") ? `message.granted${name}` : "message.rejected");
-  if (name !== "Append") return `term ${Number(/^epoch (\d+)/.exec(text)[1]) + (name === "PreVote" ? 1 : 0)}`; // A pre-vote is for the next term.
+  if (name !== "Append") return `${t("raft.term")} ${Number(/^epoch (\d+)/.exec(text)[1]) + (name === "PreVote" ? 1 : 0)}`; // A pre-vote is for the next term.
   const [, first, last = first] = /entr(?:y|ies) (\d+)(?:\.\.(\d+))?/.exec(text) ?? [];
-  return first === undefined ? t("message.heartbeat") : `index ${offsetRange(Number(first) + 1, Number(last) + 1)}`;
+  return first === undefined ? t("message.heartbeat") : `${t("raft.index")} ${offsetRange(Number(first) + 1, Number(last) + 1)}`;
 }
 
 const KAFKA_DETAILS = [

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
@@ -35,7 +36,9 @@ def test_failing_run_opens_in_the_viewer(project: str, bug: str, cause: str, tmp
         expect(shown.locator("#picture")).not_to_contain_text("Controller")
         assert shown.locator(".log .record").count() > 3
         shown.evaluate("for (let at = 0; at < model.end; at += 20000) { goTo(at); drawPicture(); }")
-        shown.evaluate("goTo(0)")
+        shown.evaluate("showMoment(); document.body.style.display = 'none'")  # The lab page loads the viewer in a hidden tab.
+        assert "NaN" not in shown.evaluate("drawPicture(); element('arrows').innerHTML")
+        shown.evaluate("document.body.style.display = ''; goTo(0)")
         expect(shown.locator("#events")).to_contain_text("print: <i>hello</i>")
         shown.locator("[data-view=timeline]").click()
         expect(shown.locator("#diagram")).to_be_visible()
@@ -80,3 +83,14 @@ def test_passing_run_and_run_without_steps_open_in_the_viewer(tmp_path: Path) ->
         expect(shown.locator("#why-list")).to_contain_text("ZeroDivisionError")
         shown.keyboard.press("]")
         expect(shown.locator("#step-number")).to_have_text("Step 0 of 0")
+
+
+def test_korean_picture_has_the_words_of_the_handout(tmp_path: Path) -> None:
+    path = tmp_path / "run.html"
+    path.write_text(page("run", played(SOLUTIONS["raft"], "many-commands").trace), encoding="utf-8")
+    with opened(path.as_uri(), locale="ko") as shown:
+        expect(shown.locator("#log-facts")).to_contain_text("Raft 로그")
+        pictures = shown.evaluate(
+            "Array.from({ length: 100 }, (_, step) => { goTo(step * 5000); drawPicture(); return element('picture').textContent; })"
+        )
+    assert set(re.findall(r"(?<![a-z_])(?:term|index|heartbeat)(?![a-z_=)])", " ".join(pictures))) == set()

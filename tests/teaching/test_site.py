@@ -312,6 +312,8 @@ def test_project_in_the_browser_gets_the_report_of_a_terminal_and_repeats_the_fa
         page.get_by_role("button", name="Check").click()
         wait_for_result(page)
         assert page.locator("#report").text_content() == report.text
+        rows = page.locator("#report > span").all_text_contents()
+        assert [row for row in rows if re.search(r"\n {21}\S", row)] == []  # A value is never joined to the event that set it.
         page.get_by_role("tab", name="Viewer").click()
         viewer = page.frame_locator("#failed-run")
         expect(viewer.locator("#caption")).to_contain_text("KIP-101", timeout=SIMULATION_TIMEOUT_MS)

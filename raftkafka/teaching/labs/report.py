@@ -78,10 +78,10 @@ class Report:
 
 
 def paragraph(text: str, indent: str = "") -> str:
-    """Wraps each line of a text."""
+    """Wraps each line of a text. An indented line quotes code, and stays whole."""
     width = WIDTH if text.isascii() else WIDTH * 2 // 3  # Korean letters take two columns.
     options: dict[str, Any] = {"initial_indent": indent, "subsequent_indent": indent, "break_on_hyphens": False, "break_long_words": False}
-    return "\n".join(textwrap.fill(line, width, **options) for line in text.split("\n"))
+    return "\n".join(indent + line if line.startswith("    ") else textwrap.fill(line, width, **options) for line in text.split("\n"))
 
 
 def result_row(has_passed: bool, text: str) -> str:

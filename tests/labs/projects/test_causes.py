@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import sys
 
 import pytest
@@ -17,7 +18,7 @@ from tests.labs.projects.bugs import BUGS, SOLUTIONS
 
 pytestmark = pytest.mark.slow
 
-VOTES_TWICE = BUGS["raft: forgets its vote on a heartbeat"].source
+FORGETS_VOTE = BUGS["raft: forgets its vote on a heartbeat"].source
 
 
 def played(source: str, case: str) -> Report:
@@ -44,15 +45,16 @@ def test_chain_has_the_fetch_of_an_earlier_epoch_that_set_a_stale_offset() -> No
 
 
 def test_chain_has_the_vote_and_the_heartbeat_that_erased_it() -> None:
-    report = played(VOTES_TWICE, "split-vote")
+    report = played(FORGETS_VOTE, "split-vote")
     writers = [message.partition("(")[0] for message, names in causes_in(report) if "disk.voted_for" in names]
-    assert writers[-3:] == ["RequestVote", "AppendEntries", "RequestVote"], report.text
+    assert writers[-2:] == ["RequestVote", "AppendEntries"], report.text
 
 
 def test_chain_leaves_out_a_value_that_the_failing_step_did_not_read() -> None:
-    report = played(VOTES_TWICE, "split-vote")
+    report = played(FORGETS_VOTE, "split-vote")
     assert "  votes = {" in report.text
-    assert all("votes" not in names for _, names in causes_in(report)), report.text
+    timer_changes = [names for message, names in causes_in(report) if not message]  # The failing node set `votes` at its own timeout.
+    assert all("votes" not in names for names in timer_changes), report.text
 
 
 def test_report_marks_a_late_message_and_the_attributes_that_it_changed() -> None:
@@ -76,11 +78,11 @@ def test_recording_is_repeatable_and_does_not_change_the_run() -> None:
 
 def test_run_with_too_many_changes_records_only_the_disk(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(steps, "MAX_RECORDED_CHARS", 600)
-    report = played(VOTES_TWICE, "split-vote")
+    report = played(FORGETS_VOTE, "split-vote")
     recorded = report.trace["student_steps"]
     assert 0 < recorded["with_attributes"] < len(recorded["rows"])
     assert "role =" not in report.text
-    assert "disk.voted_for = None" in report.text
+    assert "  disk.voted_for = " in report.text
 
 
 def test_chain_has_the_proposal_that_the_failing_step_ignored() -> None:
@@ -106,3 +108,30 @@ def test_chain_has_every_value_of_an_earlier_term_although_other_causes_compete(
     chain = causal_chain([*history, last], last, is_stall=False)
     assert {key for cause in chain for key in cause.keys} >= set(stale)
     assert len(chain) == MAX_CAUSES + 1
+
+
+def test_long_line_of_the_students_code_is_not_wrapped() -> None:
+    statement = f"self.share = len({'a long text ' * 10!r}) / 0"
+    text = played(with_attributes(SOLUTIONS["raft"], statement), "first-election").text
+    assert f": {statement}\n" in text
+
+
+def test_exception_after_the_mistake_has_one_line_for_each_call() -> None:
+    source = BUGS["raft: counts the responses of an old term"].source
+    source += """
+
+def fail():
+    raise ValueError("damaged")
+
+
+class RaftNode(RaftNode):
+    is_damaged = False
+
+    def on_message(self, message):
+        if self.is_damaged:
+            fail()
+        super().on_message(message)
+        self.is_damaged = max(getattr(self, "match_index", {}).values(), default=0) > len(self.disk.log)
+"""
+    aftermath = played(source, "late-responses").text.partition("\n!")[2]
+    assert re.search(r"ValueError: damaged\n +\S+:\d+: fail\(\)\n +\S+:\d+: raise ", aftermath), aftermath

@@ -27,7 +27,8 @@ NOTABLE_LINES, OWN_LINES, OUTPUT_LINES = 16, 14, 6
 """A report shows the last faults and leader changes of the cluster, and the last events and output of the node that went wrong."""
 FAILING_STEP_LINES = 8
 MAX_FORMER_VALUE_CHARS = 50
-DETAIL_INDENT = " " * 21
+EVENT_INDENT, DETAIL_INDENT = " " * 17, " " * 21
+"""The lab page tells the rest of a wrapped event from the details below it by their indentation."""
 
 
 def explanation_lines(run: ProjectRun, language: str) -> Iterator[str]:
@@ -48,7 +49,7 @@ def explanation_lines(run: ProjectRun, language: str) -> Iterator[str]:
         yield from (_text(line, language) for line in after[-NOTABLE_LINES:])
     if failure.step is not None and failure.step.has_attributes:
         yield from _attribute_lines(recorder.step_log.values_after(failure.step), failure.step, language)
-    yield from ("", say("projects.disks-heading", language))
+    yield from ("", paragraph(say("projects.disks-heading", language)))
     for node, (stored, synced) in recorder.disks.items():
         yield f"  {name_of(node)}  {_disk_text(stored, run.checker.EMPTY_DISK)}"
         if run.checker.requires_sync and synced != stored:
@@ -153,7 +154,9 @@ def _former_value(change: Change | None, language: str) -> str:
 
 def _text(line: Line, language: str) -> str:
     start = f"{line.mark or ' '} {line.at_us / US_PER_SECOND:7.3f} s  {line.host[:10]:<3} "
-    return textwrap.fill(translate(line.text, language), WIDTH + 20, initial_indent=start, subsequent_indent=DETAIL_INDENT)
+    event, *details = translate(line.text, language).split("\n")
+    wrapped = textwrap.fill(event, WIDTH + 20, initial_indent=start, subsequent_indent=EVENT_INDENT)
+    return "\n".join([wrapped, *(DETAIL_INDENT + detail.strip() for detail in details)])
 
 
 def _disk_text(disk: Mapping[str, Any], names: Mapping[str, Any]) -> str:

@@ -3,6 +3,7 @@
 
 const TERMINAL_WIDTH = { ascii: 100, korean: 66, event: 120 }; // As in `labs/report.py` and `labs/projects/explanation.py`.
 const EVENT_MARGIN = /^. +\d+\.\d+ s {2}\S* +/; // The time and the node with which an event begins.
+const DETAIL_MARGIN = /^ {21}\S/; // A value or a line of code below an event.
 
 let shownTrace = null;
 
@@ -66,10 +67,10 @@ function reportLines(text) {
 
 /** Returns whether a line continues the event or the paragraph in `rowText`, whose last line is `previous`. */
 function isContinuation(line, previous, rowText) {
-  if (EVENT_MARGIN.test(line)) return false;
+  if (EVENT_MARGIN.test(line) || DETAIL_MARGIN.test(line)) return false;
   const [, indentation, firstWord] = /^( *)(\S*)/.exec(line);
   const joinedLength = previous.length + firstWord.length; // A line that would have fitted into the previous one is separate on purpose.
-  if (EVENT_MARGIN.test(rowText)) return indentation !== "" && joinedLength > TERMINAL_WIDTH.event;
+  if (EVENT_MARGIN.test(rowText) || DETAIL_MARGIN.test(rowText)) return indentation.length > 2 && joinedLength > TERMINAL_WIDTH.event;
   const isParagraph = /^(?!--- )\S/.test(rowText) && /^\S/.test(line);
   return isParagraph && joinedLength > (/[가-힣]/.test(rowText + line) ? TERMINAL_WIDTH.korean : TERMINAL_WIDTH.ascii);
 }
@@ -94,7 +95,7 @@ function placeIn(line) {
 function failingLineIn(text) {
   let innermost = null;
   for (const line of text.split("\n")) {
-    const place = placeIn(line);
+    const place = DETAIL_MARGIN.test(line) ? null : placeIn(line); // An exception among the events only follows the failure.
     if (place) innermost = place.number;
     else if (innermost !== null) break;
   }

@@ -98,11 +98,13 @@ def interfaces_markdown() -> str:
         "",
         "### Python",
         "",
-        f"`python -m jepsen_like`; `jepsen_like.history.read_history`; `jepsen_like.checker` with {_listed(jepsen_like.checker.__all__)}.",
+        "The following commands and Python names keep working in later versions:",
         "",
-        f"`raftkafka.testing` with {_listed(_current(raftkafka.testing.__all__))}, "
-        f"and of `Cluster` {_listed(_current(_public_methods(Cluster)))}; the fixtures "
-        f"{_listed(FIXTURES)} of its plugin for pytest.",
+        "- The command `python -m jepsen_like`, and the function `jepsen_like.history.read_history`.",
+        f"- These names in `jepsen_like.checker`: {_listed(jepsen_like.checker.__all__)}.",
+        f"- These names in `raftkafka.testing`: {_listed(_current(raftkafka.testing.__all__))}.",
+        f"- These methods and properties of `Cluster`: {_listed(_current(_public_methods(Cluster)))}.",
+        f"- These fixtures of the pytest plugin: {_listed(FIXTURES)}.",
         "",
         "These names from 0.2.0 still work as aliases, with their original keyword arguments: "
         + ", ".join(

@@ -148,3 +148,28 @@ def test_name_restores_the_schedule(seed: int, burst: int, moves: tuple[int, ...
 )
 def test_malformed_schedule_is_an_unknown_case(name: str) -> None:
     assert check(PROJECTS["raft"], SOLUTIONS["raft"], case=name).status == "unknown-case"
+
+
+def test_search_lets_a_node_send_messages_to_itself() -> None:
+    broadcast = 'for peer in self.env.peers:\n            self.send(peer, "RequestVote"'
+    source = edited("raft", (broadcast, broadcast.replace("self.env.peers", "(self.env.id, *self.env.peers)")), ("{self.env.id}", "set()"))
+    report = check(PROJECTS["raft"], source, stages=[1], seeds=5)
+    assert report.score == 100, report.text
+
+
+def test_node_may_change_the_request_that_it_has_received() -> None:
+    source = edited(
+        "raft", ("self.waiting[len(self.disk.log)] = request", "self.waiting[len(self.disk.log)] = request; del request.command")
+    )
+    assert check(PROJECTS["raft"], source, case="many-commands").passed
+
+
+def test_search_finds_a_leader_that_counts_on_a_short_timer_for_its_sync() -> None:
+    edits = [("MIN_FLUSH_MS, MAX_FLUSH_MS = 2, 40", "MIN_FLUSH_MS, MAX_FLUSH_MS = 1, 2"), ("[self.synced_index, ", "[len(self.disk.log), ")]
+    assert search_finding(edited("raft_with_group_commit", *edits), 3) is not None
+
+
+def test_search_finds_a_leader_that_overlooks_a_rejection() -> None:
+    handler = "    def on_metadata(self, metadata):\n"
+    skip_unchanged = "        if (metadata.leader_epoch, metadata.isr) == (self.leader_epoch, self.isr):\n            return\n"
+    assert search_finding(edited("kafka_replication", (handler, handler + skip_unchanged)), 2) is not None

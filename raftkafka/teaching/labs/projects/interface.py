@@ -73,6 +73,11 @@ def attach_sender_state(message: Message, state: object) -> None:
     message._sender_state = state
 
 
+def number_of(request: Message) -> int:
+    """Returns the number of a client's request, which its copies share."""
+    return request._number
+
+
 def fields_text(message: Message) -> str:
     return ", ".join(f"{name}={short(value)}" for name, value in message._fields.items())
 

@@ -119,7 +119,7 @@ class Process:
         run.checker.received(node, message)
         node.handling = message
         if message.sender == CLIENT:
-            self._call(lambda: self._solution.on_request(message))
+            self._call(lambda: self._solution.on_request(copy_of(message)))
         else:
             self._call(lambda: self._solution.on_message(copy_of(message)))
         node.handling = None

@@ -20,7 +20,7 @@ from raftkafka.simulation.network import NetworkSettings
 from raftkafka.simulation.world import World, WorldSettings
 from raftkafka.teaching.labs.contracts import PROGRESS, SAFETY
 from raftkafka.teaching.labs.projects.checker import Checker, Finding
-from raftkafka.teaching.labs.projects.interface import CLIENT, CONTROLLER, Host, Message, name_of
+from raftkafka.teaching.labs.projects.interface import CLIENT, CONTROLLER, Host, Message, name_of, number_of
 from raftkafka.teaching.labs.projects.node import Node
 from raftkafka.teaching.labs.projects.process import Process, Watcher, deliver
 from raftkafka.teaching.labs.projects.recorder import OUTPUT, Recorder
@@ -102,7 +102,8 @@ class ProjectRun:
         self._unreliable = 0
         self._rate_checked_us = 0
         self._storm_detector: StormDetector | None = None
-        self._steps = self._requests = 0
+        self._steps = 0
+        self._requests: list[Message] = []
         self.world.checks.append(self._stop_if_over)
 
     def play(self, case: Callable[[], None]) -> None:
@@ -143,7 +144,7 @@ class ProjectRun:
         self._steps += 1
         self.cost += 1
         if self._steps % MAX_STEPS_PER_SECOND == 0:
-            self._check_rate(node)
+            self._watch_for_storm(node)
         if self._steps > MAX_STEPS:
             if self._storm_detector is not None and not self._storm_detector.is_storm(self.world.now_us):
                 self.is_over = True  # The schedule ends without a verdict.
@@ -192,6 +193,7 @@ class ProjectRun:
 
     def respond(self, node: Node, request: Message, fields: Mapping[str, Any]) -> None:
         """A client ignores all responses but the first. The checker sees every one."""
+        request = self._requests[number_of(request) - 1]  # The student's code has a copy, which it may have changed.
         if self.recorder is not None:
             self.recorder.responded(node.id, request, fields)
         self.responses.setdefault(request, fields)
@@ -201,8 +203,8 @@ class ProjectRun:
 
     def request(self, node: int, kind: str, **fields: Any) -> Message:
         """Sends a client's request. Its response appears in `responses`."""
-        self._requests += 1
-        request = Message(kind, CLIENT, fields, self._requests)
+        request = Message(kind, CLIENT, fields, len(self._requests) + 1)
+        self._requests.append(request)
         self.send(node, request)
         return request
 
@@ -308,7 +310,7 @@ class ProjectRun:
         if self.recorder is not None:
             self.recorder.fault_changed(fault, phase)
 
-    def _check_rate(self, node: int) -> None:
+    def _watch_for_storm(self, node: int) -> None:
         """Ends a storm early, so that a solution with one in every run is graded quickly. The search has its own rule for storms."""
         now_us = self.world.now_us
         if self.watcher is not None:

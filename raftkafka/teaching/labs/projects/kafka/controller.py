@@ -25,6 +25,8 @@ class Controller:
         self.leader_epoch = self.partition_epoch = 0
         self.known: dict[int, Message] = {}
         """The latest metadata that each broker has received."""
+        self.rejects_next_proposal = False
+        """Whether the next proposal is rejected, whatever it says. Kafka's controller too has reasons that the leader cannot see."""
         self._run = run
         self._elected = elected
         self._last_seen_us: dict[int, int] = {}
@@ -68,11 +70,14 @@ class Controller:
 
     def _alter_partition(self, request: Message) -> None:
         """Decides a current request by publishing a new partition epoch, even if it rejects the ISR. It ignores any other request."""
-        current = ("AlterPartition", self.leader, self.leader_epoch, self.partition_epoch)
-        if request.type == current[0] and (request.type, request.sender, request.leader_epoch, request.partition_epoch) == current:
-            if self.leader in request.isr and self._fenced.isdisjoint(request.isr):
-                self.isr = sorted(set(request.isr))
-            self._publish()
+        if request.type != "AlterPartition":
+            return
+        if (request.sender, request.leader_epoch, request.partition_epoch) != (self.leader, self.leader_epoch, self.partition_epoch):
+            return
+        if self.leader in request.isr and self._fenced.isdisjoint(request.isr) and not self.rejects_next_proposal:
+            self.isr = sorted(set(request.isr))
+        self.rejects_next_proposal = False
+        self._publish()
 
     def _poll(self) -> None:
         run, now_us = self._run, self._run.world.now_us

@@ -13,7 +13,7 @@ from itertools import combinations
 from raftkafka.simulation.holds import Envelope, Hold
 from raftkafka.teaching.labs.projects.interface import CONTROLLER, name_of
 from raftkafka.teaching.labs.projects.kafka.checker import KafkaChecker
-from raftkafka.teaching.labs.projects.kafka.survey import memory_of, unanswered_proposals
+from raftkafka.teaching.labs.projects.kafka.survey import metadata_view_of, unanswered_proposals
 from raftkafka.teaching.labs.projects.run import ProjectRun
 from raftkafka.teaching.labs.projects.search.player import Link, links_text
 
@@ -86,7 +86,7 @@ class Links:
         """Returns the links to a broker that is absent. When it returns, it may have missed whole leader epochs."""
         if self._absent is None:
             self._absent = rng.choice(list(self._run.nodes)) if rng.random() < 0.15 else None
-        elif rng.random() < (0.8 if self._has_wrong_memories(self._absent) else 0.2):
+        elif rng.random() < (0.8 if self._has_missed_leader_return(self._absent) else 0.2):
             self.lose_messages_to(rng, self._absent)
             self._absent = None
         if self._absent is None:
@@ -99,10 +99,10 @@ class Links:
             if target == broker and rng.random() < 0.8:
                 hold.queues.clear()
 
-    def _has_wrong_memories(self, broker: int) -> bool:
+    def _has_missed_leader_return(self, broker: int) -> bool:
         """Returns whether the leader that a broker knows has lost its leadership and regained it, without that broker noticing."""
-        memory = memory_of(self._checker, self._run.nodes[broker])
-        return memory.is_same_leader and memory.missed_epochs > 1
+        view = metadata_view_of(self._checker, self._run.nodes[broker])
+        return view.is_same_leader and view.missed_epochs > 1
 
 
 def links_of(broker: int) -> set[Link]:

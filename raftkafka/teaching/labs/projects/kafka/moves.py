@@ -54,6 +54,7 @@ class KafkaPlayer(Player):
         blocked = self._links.choose_broker_links(rng)
         if self._checker.stage >= ISR_STAGE:
             blocked |= self._links.choose_controller_links(rng)
+            self._controller.rejects_next_proposal = rng.random() < 0.12
         if self._checker.stage >= LEADER_CHANGE_STAGE:
             blocked |= self._links.choose_absence(rng)
         self._links.block(rng, blocked)

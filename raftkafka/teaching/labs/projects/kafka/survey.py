@@ -12,7 +12,7 @@ from raftkafka.teaching.labs.projects.node import Node
 from raftkafka.teaching.labs.projects.search.player import has_diverged, log_relation
 
 
-class Memory(NamedTuple):
+class MetadataView(NamedTuple):
     """How outdated a follower's view of its leader is. A greater tuple is more likely to mislead the follower."""
 
     is_replaced: bool
@@ -44,19 +44,19 @@ def situation_of(checker: KafkaChecker, leader: Node) -> Mapping[str, Hashable]:
     has_lost_records = any(node.stored["high_watermark"] > common_length(node.log, leader.log) for node in followers)
     situation["epochs"] = (*views, min(2, controller.leader_epoch - leader_epoch), len(controller.isr))
     situation["divergence"] = max(_divergence(node, leader) for node in followers)
-    situation["memories"] = max(memory_of(checker, node) for node in followers)
+    situation["metadata"] = max(metadata_view_of(checker, node) for node in followers)
     situation["watermarks"] = (watermark < len(checker.committed), watermark < len(leader.log), has_lost_records, len(controller.isr))
     return situation
 
 
-def memory_of(checker: KafkaChecker, follower: Node) -> Memory:
+def metadata_view_of(checker: KafkaChecker, follower: Node) -> MetadataView:
     """Compares what a follower knows about its leader with what is true."""
     controller = checker.controller
     known = controller.known.get(follower.id)
     if known is None or known.leader in (None, follower.id):
-        return Memory(is_replaced=False, has_uncommitted=False, is_same_leader=False, missed_epochs=0)
+        return MetadataView(is_replaced=False, has_uncommitted=False, is_same_leader=False, missed_epochs=0)
     missed_epochs = min(2, controller.leader_epoch - known.leader_epoch)
-    return Memory(
+    return MetadataView(
         is_replaced=missed_epochs > 0 and has_diverged(follower.log, checker.nodes[known.leader].log),
         has_uncommitted=len(follower.log) > len(checker.committed),
         is_same_leader=known.leader == controller.leader,

@@ -207,6 +207,9 @@ class RaftChecker(Checker):
             self.report.mistake(node.id, "wrong-last-entry", index=last_index, term=last_term)
         if not _has_voted(node.stored, request.term, node.id):
             self.report.mistake(node.id, "vote-not-stored", candidate=name_of(node.id), term=request.term, stored=node.stored["voted_for"])
+        durable = self._durable(node)
+        if durable["current_term"] < request.term and last_entry_of(durable["log"]) < (request.last_log_term, request.last_log_index):
+            self.report.mistake(node.id, "candidacy-not-synced", term=request.term, index=request.last_log_index)
         self._count_vote(node, node.id, request.term)
 
     def _check_vote(self, node: Node, candidate: int, term: int) -> None:
@@ -230,7 +233,9 @@ class RaftChecker(Checker):
             self.report.mistake(node.id, "vote-twice", term=term, first=name_of(first), candidate=name_of(candidate))
 
     def _is_elected(self, node: Node, term: int) -> bool:
-        return node.id in self.candidates[term] and len({node.id, *self.votes_received[node.id, term]}) >= self.majority
+        # A crash can void a candidate's own vote, while the votes of others are still on their way.
+        is_candidate = node.id in self.candidates[term] and self._votes_given.get((node.id, term)) == node.id
+        return is_candidate and len({node.id, *self.votes_received[node.id, term]}) >= self.majority
 
     def _check_leader(self, node: Node, term: int) -> None:
         is_current = term >= node.stored["current_term"]
@@ -302,6 +307,7 @@ class RaftChecker(Checker):
             self.report.mistake(node.id, "accepted-mismatch", index=request.prev_log_index, term=request.prev_log_term)
 
     def _check_log_change(self, node: Node, before: list[Entry], kept: int) -> None:
+        """Checks a node's new log, of which `kept` entries are unchanged. If the node is a leader, it also records that log."""
         term, request = node.stored["current_term"], node.handling
         if request is not None and request.type == "AppendEntries" and request.term != term:
             key = "accepted-old-leader" if request.term < term else "term-not-updated"

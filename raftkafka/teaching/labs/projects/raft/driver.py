@@ -83,7 +83,7 @@ class RaftDriver:
             self.await_applied(self.run.nodes)
 
     def _fate(self, target: Host, message: Message) -> Sequence[int] | None:
-        if self.run.favoured not in (None, message.sender) and message.sender != CLIENT:
+        if self.run.favoured not in (None, message.sender) and message.sender not in (CLIENT, target):
             # A request of the student's own type may be a pre-vote, with which the other nodes would keep raising the term.
             is_own_type = message.type not in RaftChecker.REQUIRED_FIELDS
             is_pre_vote = is_own_type and (target != self.run.favoured or "last_log_index" in fields_of(message))

@@ -40,7 +40,7 @@ class LateCopies:
         messages: list[Message] = []
         for alike in self._sent[node_id].values():
             messages += dict.fromkeys((alike[0], rng.choice(alike), alike[-1]))
-        # A higher term would mostly end what the move is about.
+        # A message with a higher term would make the leader step down, so it is rare.
         lowest, highest = rng.choices([(0, term), (term, term), (term - 1, term + 1), (0, math.inf)], weights=(5, 3, 1, 1))[0]
         messages = [message for message in messages if lowest <= sender_state_of(message).epoch <= highest]
         if messages and rng.random() < 0.6:

@@ -15,7 +15,7 @@ from raftkafka.teaching.labs.projects.interface import CLIENT, Host, Message
 from raftkafka.teaching.labs.projects.raft.checker import CRASH_STAGE, RaftChecker
 from raftkafka.teaching.labs.projects.raft.driver import RaftDriver
 from raftkafka.teaching.labs.projects.raft.late_copies import LateCopies
-from raftkafka.teaching.labs.projects.raft.survey import Survey
+from raftkafka.teaching.labs.projects.raft.survey import Staleness, Survey
 from raftkafka.teaching.labs.projects.run import DELIVER, DROP, ProjectRun
 from raftkafka.teaching.labs.projects.search.observer import Event
 from raftkafka.teaching.labs.projects.search.player import Link, Player, links_text
@@ -27,6 +27,8 @@ REPAIR_MS = 1_000
 ROUND_TRIP_MS = 25
 WRITE_MS = 5
 """By then, most commands have reached the leader, and few responses have."""
+LATE_TIMERS_MS = 60
+"""Long enough for followers that respond only after a timed sync."""
 HEARTBEAT_MS = 110
 """Long enough for one heartbeat in nearly every design."""
 
@@ -103,13 +105,13 @@ class RaftPlayer(Player):
     def _lead(self, rng: random.Random) -> None:
         """Makes the main part of a move, which is one of four kinds."""
         leaders = self._survey.leaders()
-        kinds = ("elect", "replicate", "compete", "roam")
+        kinds = ("elect", "replicate", "compete", "random")
         weights = (4, 1, 3, 2) if self._checker.stage == 1 else (10, 8, 1, 1)
         (kind,) = rng.choices(kinds, weights)
         if kind == "compete":
             self._compete(rng)
-        elif kind == "roam":
-            self._roam(rng)
+        elif kind == "random":
+            self._run_on_random_network(rng)
         elif kind == "replicate" and leaders:
             newest = self._checker.leader()
             leader = newest if newest in leaders and rng.random() < 0.8 else rng.choice(leaders)
@@ -131,7 +133,7 @@ class RaftPlayer(Player):
                 self._late.deliver_newest_vote_requests(rng, node_id)
         if not has_won:
             return
-        if self._survey.memory_of(candidate) > 1 and self._survey.diverged_from(candidate) and rng.random() < 0.25:
+        if self._survey.staleness_of(candidate) >= Staleness.TRUNCATED and self._survey.diverged_from(candidate) and rng.random() < 0.25:
             self._demand_progress(rng, candidate, [rng.choice(self._survey.diverged_from(candidate))])
             return
         self._replicate(rng, candidate, followers)
@@ -141,19 +143,24 @@ class RaftPlayer(Player):
             self._replicate(rng, candidate, followers[: rng.choice((0, needed - 1, needed - 1))])
 
     def _await_election(self, candidate: int, voters: list[int]) -> bool:
-        """Runs until a candidate has won or probably never will. Other timers wait if possible, so that they start no elections."""
+        """Runs until a candidate has won or probably never will, and returns whether it has won.
+
+        The voters' timers wait, so that they start no elections. If the candidate wins only once they run, they run in all later elections.
+        """
         willing = set(voters) & set(self._survey.willing_voters(candidate))
         can_win = len(willing) + 1 >= self._checker.majority
+        timeout_ms = ELECTION_MS if can_win else ELECTION_MS // 3
 
         def has_won() -> bool:
             return self._checker.leading.get(candidate, 0) > self._term_before_election
 
         if not self._voters_need_timers:
             self._run_timers_of(candidate, [])
-            if self.run.wait_until(has_won, ELECTION_MS if can_win else ELECTION_MS // 3) or not can_win:
+            self.run.wait_until(has_won, timeout_ms)
+            if has_won() or not can_win:
                 return has_won()
         self._run_timers_of(candidate, voters)
-        if self.run.wait_until(has_won, ELECTION_MS if can_win else ELECTION_MS // 3):
+        if self.run.wait_until(has_won, timeout_ms):
             self._voters_need_timers = True
         return has_won()
 
@@ -163,7 +170,7 @@ class RaftPlayer(Player):
 
     def _replicate(self, rng: random.Random, leader: int, followers: list[int]) -> None:
         """Gives a leader commands, and lets it reach some followers until they have caught up or something else has happened."""
-        is_doomed = len(followers) + 1 < self._checker.majority
+        lacks_majority = len(followers) + 1 < self._checker.majority
         unheard = [follower for follower in followers if rng.random() < 0.12]
         self._connect(_star(leader, followers) - {(follower, leader) for follower in unheard})
         self._run_timers_of(leader, [])
@@ -172,14 +179,25 @@ class RaftPlayer(Player):
                 self._late.deliver_last_request_of_former_leader(follower, leader)
         if rng.random() < 0.15:
             self.run.wait(rng.choice((ROUND_TRIP_MS, 70)))
-        self._write(rng, leader, is_doomed=is_doomed)
+        self._write_to_leader(rng, leader, followers, lacks_majority=lacks_majority)
+        # A follower without timers keeps whatever it has put off, such as a sync or a response, until a later move.
+        with_timers = [follower for follower in followers if rng.random() < (0.55 if lacks_majority else 0.85)]
+        self._run_timers_of(leader, with_timers)
+        self._end_replication(rng, leader, [follower for follower in with_timers if follower not in unheard])
+
+    def _write_to_leader(self, rng: random.Random, leader: int, followers: list[int], *, lacks_majority: bool) -> None:
+        """Gives a leader commands. Before its followers respond, it may get old responses, or its timers may be late."""
+        has_late_timers = rng.random() < 0.15
+        if has_late_timers:
+            self.run.favour(leader, without_timers=set(self.run.nodes) - set(followers))
+        self._write(rng, leader, lacks_majority=lacks_majority)
         self.run.wait(WRITE_MS)
         if rng.random() < (0.7 if leader in self.observer.lost_as_leader else 0.3):
             self._late.deliver_old_responses(leader)
-        self.run.wait(WRITE_MS)
-        # A follower without timers keeps whatever it has put off, such as a sync or a response, until a later move.
-        with_timers = [follower for follower in followers if rng.random() < (0.55 if is_doomed else 0.85)]
-        self._run_timers_of(leader, with_timers)
+        self.run.wait(LATE_TIMERS_MS if has_late_timers else WRITE_MS)
+
+    def _end_replication(self, rng: random.Random, leader: int, followers: list[int]) -> None:
+        """Ends a move at once, after a few steps, at an event, or when these followers have caught up."""
         ending = rng.random()
         if self.is_lossy and ending < 0.7:
             return  # The followers keep their gaps, because the leader has no time to send the lost entries again.
@@ -188,7 +206,7 @@ class RaftPlayer(Player):
         elif ending < 0.35:
             self.run_until_event(rng.choice((Event.APPEND, Event.TRUNCATION, Event.COMMIT)), 120)
         else:
-            self._await_repair(rng, leader, [follower for follower in with_timers if follower not in unheard])
+            self._await_repair(rng, leader, followers)
             self.run.wait(rng.choice((ROUND_TRIP_MS, ROUND_TRIP_MS, 70, 120)))
 
     def _await_repair(self, rng: random.Random, leader: int, followers: list[int]) -> None:
@@ -232,7 +250,7 @@ class RaftPlayer(Player):
             self._delays_vote_requests = True
             self._run_timers_of(candidate, voters if self._voters_need_timers else [])
             self._await_candidacy(candidate)
-        self._roam(rng, copies_for=self.running_nodes())
+        self._run_on_random_network(rng, copies_for=self.running_nodes())
 
     def _await_candidacy(self, node_id: int) -> None:
         node = self.run.nodes[node_id]
@@ -242,7 +260,7 @@ class RaftPlayer(Player):
             lambda: node.stored["current_term"] > term_before and node_id in candidates[node.stored["current_term"]], ELECTION_MS // 2
         )
 
-    def _roam(self, rng: random.Random, copies_for: Sequence[int] = ()) -> None:
+    def _run_on_random_network(self, rng: random.Random, copies_for: Sequence[int] = ()) -> None:
         """Lets all timers run on a random network."""
         share = rng.choice((0.4, 0.7, 1.0))
         links: set[Link] = set()
@@ -259,11 +277,11 @@ class RaftPlayer(Player):
         else:
             self.run.wait(rng.choice((50, 150, 350)))
 
-    def _write(self, rng: random.Random, node_id: int, *, is_doomed: bool = False) -> None:
+    def _write(self, rng: random.Random, node_id: int, *, lacks_majority: bool = False) -> None:
         """Sends commands. A leader that cannot commit them gets more, so that a later leader can leave its log shorter than it was."""
         if self._checker.stage == 1:
             return
-        extra = rng.choice((0, 2, 4)) if is_doomed else 0
+        extra = rng.choice((0, 2, 4)) if lacks_majority else 0
         self._raft.write(node_id, self.write_count(rng, node_id) + extra)
         if rng.random() < 0.2:
             self._raft.write(rng.choice([*self._survey.leaders(), *self.running_nodes()]))
@@ -280,7 +298,7 @@ class RaftPlayer(Player):
 
     def _fate(self, target: Host, message: Message) -> Sequence[int]:
         """Decides whether the network delivers a message now. It may deliver a copy later in either case."""
-        if message.sender == CLIENT:
+        if message.sender in (CLIENT, target):
             return DELIVER
         self._late.remember(target, message)
         if (message.sender, target) not in self._links or (self._delays_vote_requests and message.type == "RequestVote"):

@@ -4,11 +4,24 @@ from __future__ import annotations
 
 import random
 from collections.abc import Hashable, Mapping
+from enum import IntEnum
 
 from raftkafka.teaching.labs.projects.checker import common_length
 from raftkafka.teaching.labs.projects.interface import Entry
 from raftkafka.teaching.labs.projects.raft.checker import RaftChecker, last_entry_of
 from raftkafka.teaching.labs.projects.search.player import Player, has_diverged, log_relation
+
+
+class Staleness(IntEnum):
+    """What has happened to a node since it led. A higher value makes what it knew about its followers more misleading."""
+
+    NEVER_LED = 0
+    HAS_LED = 1
+    TRUNCATED = 2
+    SHORTER = 3
+    """Its log is still shorter than it was before the truncation."""
+    SHORTER_THAN_FOLLOWER = 4
+    """In addition, another node still has the entries that it has lost."""
 
 
 class Survey:
@@ -36,7 +49,7 @@ class Survey:
             "election": election,
             "logs": (len(nodes), relations, has_old_uncommitted, len(log) > self._player.schedule.burst),
             "divergence": max(self._divergence(node.log, log) for node in nodes.values()),
-            "memories": (self.memory_of(leader), max(self.memory_of(node_id) for node_id in nodes if node_id != leader)),
+            "staleness": (self.staleness_of(leader), max(self.staleness_of(node_id) for node_id in nodes if node_id != leader)),
         }
 
     def _divergence(self, log: list[Entry], leader_log: list[Entry]) -> tuple[int, bool, bool, bool]:
@@ -53,20 +66,17 @@ class Survey:
         is_overruled = len(self._checker.committed) > matching
         return min(2, len(set(terms[matching:]))), is_overruled, matching_in_term > 0, matching_in_term >= self._player.schedule.burst
 
-    def memory_of(self, node_id: int) -> int:
-        """Returns how wrong the memories of a former leader are, from 0 to 4.
-
-        0: it has never led. 1: it has led. 2: it has truncated its log since. 3: its log is still shorter than before that truncation.
-        4: in addition, another node still has the entries that it has lost.
-        """
-        lost = self._player.observer.lost_as_leader.get(node_id)
+    def staleness_of(self, node_id: int) -> Staleness:
+        """Returns how stale the nextIndex and matchIndex from a node's earlier leadership would be."""
+        observer = self._player.observer
+        nodes = self._checker.nodes
+        lost = observer.lost_as_leader.get(node_id)
         if lost is None:
-            return 1 if node_id in self._player.observer.former_leaders else 0
-        is_shorter = len(self._checker.nodes[node_id].log) < len(lost)
-        is_elsewhere = any(node.log[-1:] == lost[-1:] for node in self._checker.nodes.values())
-        if not is_shorter:
-            return 2
-        return 4 if is_elsewhere else 3
+            return Staleness.HAS_LED if node_id in observer.former_leaders else Staleness.NEVER_LED
+        if len(nodes[node_id].log) >= len(lost):
+            return Staleness.TRUNCATED
+        is_elsewhere = any(node.log[-1:] == lost[-1:] for node in nodes.values())
+        return Staleness.SHORTER_THAN_FOLLOWER if is_elsewhere else Staleness.SHORTER
 
     def leaders(self) -> list[int]:
         """Returns the running nodes that act as leaders, including those that have been replaced without knowing it."""
@@ -92,7 +102,7 @@ class Survey:
             weight = 1.0 if len(willing) + 1 >= self._checker.majority else 0.12
             if node_id == self._checker.leader():
                 weight *= 0.1  # It becomes a candidate only after it has learned of a higher term.
-            weight *= 2 ** self.memory_of(node_id)
+            weight *= 2 ** self.staleness_of(node_id)
             if self.diverged_from(node_id):
                 weight *= 2
             weights.append(weight)

@@ -1,4 +1,4 @@
-"""Tells a storm of messages from hard work, when a schedule reaches the limit on the steps of a run.
+"""Distinguishes a storm of messages from a slow repair of long logs, when a schedule reaches the limit on the steps of a run.
 
 The search makes long logs, for which a correct but wasteful design may need any number of steps. Such a run proves nothing. It is a failure
 only if the nodes repeat one message again and again, at a rate that no single exchange of requests and responses reaches.

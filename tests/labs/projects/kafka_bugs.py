@@ -488,6 +488,7 @@ FAILOVER_BUGS = [
         {"        self.disk.high_watermark = min(self.disk.high_watermark, offset)\n": ""},
         {"            self.disk.high_watermark = min(self.disk.high_watermark, keep)\n": ""},
         cause="watermark-beyond-log",
+        harmless={EPOCH_EXCHANGE: "This design syncs every write, so no leader loses a committed record, and no follower truncates one."},
     ),
 ]
 

@@ -33,6 +33,8 @@ from raftkafka.teaching.labs.report import (
 )
 from raftkafka.teaching.labs.solution import StudentCode
 
+FULL_SEEDS = 20
+"""The number of seeds with which the search has the budget that it was tuned for."""
 CASES_SHARE = Fraction(3, 5)
 """The share of a stage's points for its scripted cases. The rest is for the random runs."""
 SEARCH_FAILURE_SHARE = Fraction(4, 5)
@@ -77,7 +79,7 @@ def check_project(
     return grading.report(rows, score, only_stages=stages)
 
 
-def first_failure(project: Project, source: str, *, seeds: int = 20) -> FirstFailure | None:
+def first_failure(project: Project, source: str, *, seeds: int = FULL_SEEDS) -> FirstFailure | None:
     """Plays the runs of `check_project`, the cheapest first, until one fails. Returns None exactly if the solution scores 100."""
     trials = Trials(project, StudentCode(source, project.file_name))
     stages = range(1, len(project.stages) + 1)
@@ -126,7 +128,7 @@ class _Grading:
             share = share * CASES_SHARE + Fraction(passed, seeds) * (1 - CASES_SHARE)
             yield counts_row("seeds", language, passed=passed, failed=len(failed), total=seeds)
             yield from failed_runs_rows(failed, language)
-            has_passed, row = self._search(number, stage.search_steps_per_seed * seeds)
+            has_passed, row = self._search(number, seeds)
             yield result_row(has_passed, row)
             if not has_passed:
                 share = min(share, SEARCH_FAILURE_SHARE)
@@ -211,15 +213,16 @@ class _Grading:
             self._failures.append((trial, run))
         return run.finding is None
 
-    def _search(self, stage: int, budget: int) -> tuple[bool, str]:
+    def _search(self, stage: int, seeds: int) -> tuple[bool, str]:
         """Searches until a schedule fails or the budget is used. Returns whether all have passed, and the text for the score table."""
+        budget = self._project.stages[stage - 1].search_steps_per_seed * seeds
         count = 0
         for trial, run in self._trials.searched(stage, budget):
             count += 1
             if run.finding is not None:
                 self._keep(trial, run)
                 return False, say("projects.search-failed", self._language, count=count, percent=SEARCH_FAILURE_SHARE * 100)
-        return True, say("projects.search-passed", self._language, count=count)
+        return True, say("projects.search-passed" if seeds >= FULL_SEEDS else "projects.search-shortened", self._language, count=count)
 
     def _clearest_failure(self) -> tuple[Trial, ProjectRun]:
         """A student works on the earliest stage. There, a mistake names its cause, and a run with damage also shows why it matters."""

@@ -279,7 +279,7 @@ class KafkaChecker(Checker):
         if known is None or known.leader != node.id:
             key = "commit-on-non-leader"
         elif follower not in known.isr:
-            key = "commit-without-joining"
+            key = self._key_for_joining(follower, known)
         elif any(follower not in each for each in self.evidence.proposals[known.partition_epoch]):
             key = "commit-without-leaving"
         else:
@@ -299,13 +299,19 @@ class KafkaChecker(Checker):
         follower = min((member for member in members if member != node.id), key=lambda member: self.evidence.fetched(metadata, member))
         proposals = self.evidence.proposals[metadata.partition_epoch]
         if follower not in metadata.isr:
-            key = "commit-without-joining"
+            key = self._key_for_joining(follower, metadata)
         elif any(follower not in proposal for proposal in proposals):
             key = "commit-before-removal"
         else:
             key = "watermark-not-supported"
         fetched = self.evidence.fetched(metadata, follower)
         self.report.mistake(node.id, key, action=action, follower=name_of(follower), has=fetched, epoch=metadata.leader_epoch)
+
+    def _key_for_joining(self, follower: int, metadata: Message) -> str:
+        """Returns the key of the text that explains why a leader had to wait for a follower outside its ISR."""
+        proposals = self.evidence.proposals[metadata.partition_epoch]
+        is_replaced = bool(proposals) and follower not in proposals[-1]
+        return "commit-without-replaced" if is_replaced else "commit-without-joining"
 
     def _is_excused(self, node: Node) -> bool:
         known = self.controller.known.get(node.id)

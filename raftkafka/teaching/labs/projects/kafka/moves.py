@@ -81,6 +81,9 @@ class KafkaPlayer(Player):
     def check_recovery(self, rng: random.Random) -> None:
         self._links.block(rng, set())
         self.end_faults_on(self.run.nodes)
+        self._controller.rejects_next_proposal = False
+        if self._checker.stage >= ISR_STAGE and rng.random() < 0.4:
+            self._commit_without_a_follower(rng)
         self._kafka.finish()
 
     def situation(self) -> Mapping[str, Hashable]:
@@ -154,6 +157,14 @@ class KafkaPlayer(Player):
             self.stop(broker, "power-off")
         for broker in rng.sample(list(self.run.nodes), len(self.run.nodes)):
             self.revive(broker)
+
+    def _commit_without_a_follower(self, rng: random.Random) -> None:
+        """Isolates a follower, and demands that the other two brokers commit a record. A healed follower would hide some stalls."""
+        if self._controller.leader is None:
+            return
+        followers = [broker for broker in self.run.nodes if broker != self._controller.leader]
+        self.run.inject("isolate", rng.choice(followers))
+        self._kafka.commit()
 
     def _send_requests(self, rng: random.Random) -> None:
         """Produces to and consumes from each broker that acts as the leader, and sometimes another."""

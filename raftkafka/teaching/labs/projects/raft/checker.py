@@ -72,6 +72,7 @@ class RaftChecker(Checker):
         self._log_before: list[Entry] = []
         self._term_before = 0
         self._applied: dict[int, object] = {}
+        self._command_indexes: dict[str, int] = {}
         self._acknowledged: dict[int, tuple[str, int]] = {}
         """The command that a client was told is at each index, and the highest term at that time."""
 
@@ -141,6 +142,8 @@ class RaftChecker(Checker):
             self.report.mistake(node.id, "apply-out-of-order", index=index, previous=previous)
         else:
             self._check_commit(node, index, node.log)
+        if isinstance(command, str) and (first_index := self._command_indexes.setdefault(command, index)) != index:
+            self.report.mistake(node.id, "applied-twice", command=short(command), first=first_index, index=index)
         if self._applied.setdefault(index, command) != command:
             self.report.damage("applied-differently", index=index, one=short(self._applied[index]), other=short(command))
 

@@ -57,6 +57,15 @@ class LateCopies:
             if term < current_term and self._checker.leaders.get(term) == leader:
                 self._run.deliver_copy(leader, alike[-1])
 
+    def deliver_old_requests(self, rng: random.Random, leader: int, follower: int) -> None:
+        """Delivers AppendEntries from a leader's earlier terms. The follower rejects them, but with the leader's current term."""
+        current_term = self._run.nodes[leader].stored["current_term"]
+        for alike in list(self._sent[follower].values()):
+            last = alike[-1]
+            if last.type == "AppendEntries" and last.sender == leader and last.term < current_term:
+                for request in dict.fromkeys((alike[0], rng.choice(alike), last)):
+                    self._run.deliver_copy(follower, request)
+
     def deliver_last_request_of_former_leader(self, follower: int, leader: int) -> None:
         """If a follower has not learned of a leader's term yet, delivers the last AppendEntries of the term that it is in."""
         term = self._run.nodes[follower].stored["current_term"]

@@ -62,7 +62,7 @@ class RaftPlayer(Player):
         if rng.random() < 0.15:
             self.hold_type(rng, rng.choice(list(self.run.nodes)))
         late_events = rng.sample(list(Event), rng.choice((0, 0, 1, 2, 4)))
-        late_rng = random.Random(rng.random())
+        late_rng = random.Random(rng.getrandbits(64))  # A float as a seed would give other numbers in a browser.
 
         def send_copies_after_event(actor: int, events: list[Event]) -> None:
             for event in events:
@@ -186,7 +186,7 @@ class RaftPlayer(Player):
         self._end_replication(rng, leader, [follower for follower in with_timers if follower not in unheard])
 
     def _write_to_leader(self, rng: random.Random, leader: int, followers: list[int], *, lacks_majority: bool) -> None:
-        """Gives a leader commands. Before its followers respond, it may get old responses, or its timers may be late."""
+        """Gives a leader commands. Before its followers respond, old messages may arrive, or its timers may be late."""
         has_late_timers = rng.random() < 0.15
         if has_late_timers:
             self.run.favour(leader, without_timers=set(self.run.nodes) - set(followers))
@@ -194,6 +194,8 @@ class RaftPlayer(Player):
         self.run.wait(WRITE_MS)
         if rng.random() < (0.7 if leader in self.observer.lost_as_leader else 0.3):
             self._late.deliver_old_responses(leader)
+        if followers and rng.random() < (0.5 if leader in self.observer.lost_as_leader else 0.2):
+            self._late.deliver_old_requests(rng, leader, rng.choice(followers))
         self.run.wait(LATE_TIMERS_MS if has_late_timers else WRITE_MS)
 
     def _end_replication(self, rng: random.Random, leader: int, followers: list[int]) -> None:

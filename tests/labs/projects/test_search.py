@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 import re
 from itertools import islice
 
@@ -173,3 +174,18 @@ def test_search_finds_a_leader_that_overlooks_a_rejection() -> None:
     handler = "    def on_metadata(self, metadata):\n"
     skip_unchanged = "        if (metadata.leader_epoch, metadata.isr) == (self.leader_epoch, self.isr):\n            return\n"
     assert search_finding(edited("kafka_replication", (handler, handler + skip_unchanged)), 2) is not None
+
+
+@pytest.mark.parametrize("design", ["raft", "kafka_replication"])
+def test_search_uses_only_seeds_that_mean_the_same_in_a_browser(design: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Python hashes any other seed, and a hash has only 32 bits in WebAssembly."""
+    seed_types = set()
+    seed = random.Random.seed
+    monkeypatch.setattr(random.Random, "seed", lambda self, value: (seed_types.add(type(value)), seed(self, value)))
+    list(trials_of(SOLUTIONS[design]).searched(3, 8_000))
+    assert seed_types == {int, str}
+
+
+def test_search_demands_a_commit_while_a_joining_follower_stays_silent() -> None:
+    source = edited("kafka_with_replaced_proposals", ("self.proposed or in_sync != self.isr", "in_sync != self.isr"))
+    assert search_finding(source, 2) is not None

@@ -11,7 +11,7 @@ from collections.abc import Hashable
 from itertools import combinations
 
 from raftkafka.simulation.holds import Envelope, Hold
-from raftkafka.teaching.labs.projects.interface import CONTROLLER, name_of
+from raftkafka.teaching.labs.projects.interface import CONTROLLER, Host, name_of
 from raftkafka.teaching.labs.projects.kafka.checker import KafkaChecker
 from raftkafka.teaching.labs.projects.kafka.survey import metadata_view_of, unanswered_proposals
 from raftkafka.teaching.labs.projects.run import ProjectRun
@@ -93,10 +93,10 @@ class Links:
             return set()
         return {link for link in links_of(self._absent) if link[1] == self._absent}
 
-    def lose_messages_to(self, rng: random.Random, broker: int) -> None:
-        """Discards what most of the blocked links to a broker hold."""
+    def lose_messages_to(self, rng: random.Random, host: Host) -> None:
+        """Discards what most of the blocked links to a host hold."""
         for (_, target), hold in self.blocked.items():
-            if target == broker and rng.random() < 0.8:
+            if target == host and rng.random() < 0.8:
                 hold.queues.clear()
 
     def _has_missed_leader_return(self, broker: int) -> bool:

@@ -79,11 +79,12 @@ class KafkaPlayer(Player):
         self.run.wait(250)
 
     def check_recovery(self, rng: random.Random) -> None:
-        self._links.block(rng, set())
         self.end_faults_on(self.run.nodes)
         self._controller.rejects_next_proposal = False
-        if self._checker.stage >= ISR_STAGE and rng.random() < 0.4:
+        is_undecided = bool(unanswered_proposals(self._checker, self._kafka.leader))
+        if self._checker.stage >= ISR_STAGE and rng.random() < (0.8 if is_undecided else 0.2):
             self._commit_without_a_follower(rng)
+        self._links.block(rng, set())
         self._kafka.finish()
 
     def situation(self) -> Mapping[str, Hashable]:
@@ -160,10 +161,19 @@ class KafkaPlayer(Player):
 
     def _commit_without_a_follower(self, rng: random.Random) -> None:
         """Isolates a follower, and demands that the other two brokers commit a record. A healed follower would hide some stalls."""
-        if self._controller.leader is None:
+        leader = self._controller.leader
+        if leader is None:
             return
-        followers = [broker for broker in self.run.nodes if broker != self._controller.leader]
-        self.run.inject("isolate", rng.choice(followers))
+        followers = [broker for broker in self.run.nodes if broker != leader]
+        proposals = unanswered_proposals(self._checker, leader)
+        joining = [broker for broker in followers if broker not in self._controller.isr and any(broker in isr for isr in proposals)]
+        self.run.inject("isolate", rng.choice(joining or followers))
+        if proposals:
+            # The leader must still repeat its proposal when the reason for it is long gone.
+            self._links.block(rng, {*self._links.blocked, (leader, CONTROLLER)})
+            self.run.wait(LONG_MS)
+            self._links.lose_messages_to(rng, CONTROLLER)
+        self._links.block(rng, set())
         self._kafka.commit()
 
     def _send_requests(self, rng: random.Random) -> None:

@@ -74,6 +74,13 @@ class LateCopies:
                 if alike[-1].type == "AppendEntries" and alike[-1].term == term:
                     self._run.deliver_copy(follower, alike[-1])
 
+    def deliver_old_vote_requests(self, node_id: int) -> None:
+        """Delivers the last few requests for a node's vote that are from terms before its own."""
+        term = self._run.nodes[node_id].stored["current_term"]
+        requests = [alike[-1] for alike in self._sent[node_id].values() if alike[-1].type == "RequestVote" and alike[-1].term < term]
+        for request in requests[-3:]:
+            self._run.deliver_copy(node_id, request)
+
     def deliver_newest_vote_requests(self, rng: random.Random, node_id: int) -> None:
         """Delivers some of the requests for a node's vote that have the highest term."""
         requests = [alike[-1] for alike in self._sent[node_id].values() if alike[-1].type == "RequestVote"]

@@ -131,16 +131,32 @@ class RaftPlayer(Player):
         for node_id in self.running_nodes():
             if node_id != candidate and node_id not in voters and rng.random() < 0.5:
                 self._late.deliver_newest_vote_requests(rng, node_id)
+            if self.run.nodes[node_id].stored["voted_for"] is None and rng.random() < 0.5:
+                self._late.deliver_old_vote_requests(node_id)
         if not has_won:
             return
         if self._survey.staleness_of(candidate) >= Staleness.TRUNCATED and self._survey.diverged_from(candidate) and rng.random() < 0.25:
             self._demand_progress(rng, candidate, [rng.choice(self._survey.diverged_from(candidate))])
             return
+        if self._survey.staleness_of(candidate) >= Staleness.SHORTER and rng.random() < 0.4:
+            self._provoke_late_rejections(rng, candidate)
         self._replicate(rng, candidate, followers)
         needed = self._checker.majority - 1
         if len(followers) >= needed and rng.random() < 0.4:
             # The term then has committed entries, and after them others that a later leader can overwrite.
             self._replicate(rng, candidate, followers[: rng.choice((0, needed - 1, needed - 1))])
+
+    def _provoke_late_rejections(self, rng: random.Random, leader: int) -> None:
+        """Lets the others reject requests of a leader's earlier terms. They get no new request, which would correct the leader."""
+        others = [node_id for node_id in self.running_nodes() if node_id != leader]
+        self._connect({(node_id, leader) for node_id in others})
+        self._run_timers_of(leader, others)
+        for node_id in others:
+            self._late.deliver_newest_vote_requests(rng, node_id)
+        self.run.wait(2 * WRITE_MS)
+        for node_id in others:
+            self._late.deliver_old_requests(rng, leader, node_id)
+        self.run.wait(HEARTBEAT_MS)
 
     def _await_election(self, candidate: int, voters: list[int]) -> bool:
         """Runs until a candidate has won or probably never will, and returns whether it has won.
@@ -194,7 +210,7 @@ class RaftPlayer(Player):
         self.run.wait(WRITE_MS)
         if rng.random() < (0.7 if leader in self.observer.lost_as_leader else 0.3):
             self._late.deliver_old_responses(leader)
-        if followers and rng.random() < (0.5 if leader in self.observer.lost_as_leader else 0.2):
+        if followers and rng.random() < 0.2:
             self._late.deliver_old_requests(rng, leader, rng.choice(followers))
         self.run.wait(LATE_TIMERS_MS if has_late_timers else WRITE_MS)
 

@@ -252,7 +252,7 @@ class BrokerSettings:
         20 << 20,
         "[1,...]",
         own=True,
-        doc="The rate at which the balancer copies a replica that it moves. It uses twice the partition's produce rate if that is higher.",
+        doc="The rate at which the balancer copies a replica that it moves, unless twice the partition's produce rate is higher.",
     )
     controlled_shutdown_enable: bool = declare(
         BOOLEAN, True, doc="Whether a broker hands its partitions over to other leaders before it shuts down."

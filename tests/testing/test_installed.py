@@ -63,7 +63,11 @@ def test_nothing_is_missing(wheel: Path) -> None:
         for path in (ROOT / folder).rglob("*")
         if path.is_file() and "__pycache__" not in path.parts
     }
-    assert {name for name in installed if ".dist-info/" not in name} == expected - {"raftkafka/cluster.py"}
+    # A build or a chaos run may have left files in an example, so its folder is not compared as a whole.
+    examples = {name for name in installed if name.startswith("raftkafka/examples/")}
+    assert {name for name in installed - examples if ".dist-info/" not in name} == expected - {"raftkafka/cluster.py"}
+    assert {f"raftkafka/{path.relative_to(ROOT).as_posix()}" for path in ROOT.glob("examples/*/chaos.toml")} <= examples
+    assert [name for name in examples if {"target", "reports", ".venv"} & set(name.split("/"))] == []
 
 
 def test_pytest_does_not_rewrite_the_installed_modules(site: Path, tmp_path: Path) -> None:

@@ -3,7 +3,6 @@
 It prints one line for each solution, and exits with 1 if the grader has judged one wrongly or a reason names no solution:
     passed      a design, or a bug or mutant that has a reason why it is harmless, scores 100
     caught      a bug or mutant fails a run
-    missed      a wrong mutant scores 100, and survivors.toml lists it as a known gap
     SURVIVED    a bug or mutant scores 100, and has no reason
     REJECTED    a design, or a bug or mutant that has a reason, fails a run
 """
@@ -27,7 +26,7 @@ import attrs
 from raftkafka.teaching.labs.projects.catalog import PROJECTS
 from raftkafka.teaching.labs.projects.grader import first_failure
 from tests.labs.projects.designs import SOLUTIONS
-from tests.labs.projects.variants import Variant, harmless_reasons, known_misses, variants
+from tests.labs.projects.variants import Variant, harmless_reasons, variants
 
 WRONG_VERDICTS = ("SURVIVED", "REJECTED")
 
@@ -53,8 +52,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
     counts: Counter[str] = Counter()
     for variant, result in _results(selected, jobs=options.jobs, results_file=options.results):
         verdict = verdict_of(result, is_correct=variant.kind == "correct" or (variant.design, variant.name) in reasons)
-        if verdict == "SURVIVED" and (variant.design, variant.name) in known_misses():
-            verdict = "missed"
         line = f"{verdict:9} {result.cpu_seconds:5.1f} s  {variant.design}: {variant.name}  [{result.failure or 'score 100'}]"
         print(line, flush=True)
         counts[verdict] += 1

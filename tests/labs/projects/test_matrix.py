@@ -12,7 +12,7 @@ from tests.labs.projects import matrix
 from tests.labs.projects.bugs import BUG_KINDS
 from tests.labs.projects.designs import SOLUTIONS, bug, project_name_of
 from tests.labs.projects.mutants import mutants
-from tests.labs.projects.variants import Variant, harmless_reasons, known_misses, variants
+from tests.labs.projects.variants import Variant, harmless_reasons, variants
 
 FAILURE = SimpleNamespace(stage=2, case="figure-8", finding=SimpleNamespace(key="commit-of-old-term"))
 NODE = """
@@ -45,7 +45,7 @@ def test_every_variant_is_a_changed_design_and_every_reason_names_one() -> None:
     found = list(variants())
     names = {(variant.design, variant.name) for variant in found}
     assert len(names) == len(found)
-    assert (harmless_reasons().keys() | known_misses().keys()) - names == set()
+    assert harmless_reasons().keys() - names == set()
     for variant in found:
         assert (variant.source == SOLUTIONS[variant.design]) == (variant.kind == "correct"), variant.name
         if variant.kind == "bug":
@@ -98,13 +98,6 @@ def test_matrix_fails_unless_the_grader_and_the_reasons_agree(
     use_variant(monkeypatch, kind=kind, reason_for=reason_for, failure=failure)
     assert matrix.main(["--jobs", "1"]) == exit_code
     assert word in capsys.readouterr().out
-
-
-def test_known_gap_is_reported_as_missed(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
-    use_variant(monkeypatch, kind="mutant", reason_for=None, failure=None)
-    monkeypatch.setattr(matrix, "known_misses", lambda: {("raft", "one"): "A late vote arrives after a crash."})
-    assert matrix.main(["--jobs", "1"]) == 0
-    assert "1 missed" in capsys.readouterr().out
 
 
 def test_matrix_resumes_from_its_results_file(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:

@@ -41,17 +41,7 @@ def variants() -> Iterator[Variant]:
 def harmless_reasons() -> dict[tuple[str, str], str]:
     """Returns why a bug or a mutant is still a correct solution, by its design and its name."""
     reasons = {(design, bug.name): reason for bugs in BUG_KINDS.values() for bug in bugs for design, reason in bug.harmless.items()}
-    return reasons | _reasons_of("harmless")
-
-
-def known_misses() -> dict[tuple[str, str], str]:
-    """Returns the wrong mutants that the grader is known to miss, by design and name, each with a schedule that would expose it."""
-    return _reasons_of("missed")
-
-
-def _reasons_of(section: str) -> dict[tuple[str, str], str]:
-    reasons = {}
-    for table in tomllib.loads(SURVIVORS.read_text(encoding="utf-8")).get(section, []):
+    for table in tomllib.loads(SURVIVORS.read_text(encoding="utf-8"))["harmless"]:
         for name, designs in table["mutants"].items():
             reasons |= {(design, name): table["reason"] for design in designs}
     return reasons

@@ -6,9 +6,11 @@ can differ, it tries a step and continues with either outcome.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
+from raftkafka.teaching.labs.projects.interface import Host, Message
 from raftkafka.teaching.labs.projects.project import Case, Project, Stage
 from raftkafka.teaching.labs.projects.raft.checker import RaftChecker
 from raftkafka.teaching.labs.projects.raft.driver import RaftDriver, random_run
@@ -276,6 +278,26 @@ def voter_restarts(run: ProjectRun) -> None:
     raft.finish()
 
 
+def candidate_restarts(run: ProjectRun) -> None:
+    """n1 gets the responses to its first requests, which may be a pre-vote, only after a restart."""
+    raft = RaftDriver(run)
+    run.favour(1)
+    held: list[Message] = []
+
+    def hold_responses(target: Host, message: Message) -> Sequence[int] | None:
+        if target != 1:
+            return DELIVER
+        held.append(message)
+        return HOLD
+
+    raft.rule = hold_responses
+    run.wait_until(lambda: len(held) >= 2, 3_000)
+    run.end(run.inject("power-off", 1))
+    run.release()
+    run.wait(100)
+    raft.finish()
+
+
 def majority_restarts(run: ProjectRun) -> None:
     """Only n1 and n2 have a command. Both lose power after the acknowledgement, and n1 returns without n2."""
     raft = RaftDriver(run)
@@ -336,6 +358,7 @@ RAFT = Project(
             cases=(
                 Case("all-lose-power", all_lose_power),
                 Case("voter-restarts", voter_restarts),
+                Case("candidate-restarts", candidate_restarts),
                 Case("majority-restarts", majority_restarts),
                 Case("figure-8-with-crashes", partial(figure_8, fault="power-off"), 5),
             ),

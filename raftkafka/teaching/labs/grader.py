@@ -22,7 +22,7 @@ from raftkafka.teaching.labs.catalog import Exercise, Lab, Scenario
 from raftkafka.teaching.labs.cluster_runs import ClusterRun, shrunken
 from raftkafka.teaching.labs.contracts import PROGRESS, SAFETY, WrongAnswer, mistake_in
 from raftkafka.teaching.labs.failure_page import viewer_data
-from raftkafka.teaching.labs.projects.grader import check_project
+from raftkafka.teaching.labs.projects.grader import DEFAULT_SEEDS, check_project
 from raftkafka.teaching.labs.report import (
     PlayedRun,
     Report,
@@ -39,7 +39,6 @@ from raftkafka.teaching.labs.report import (
 from raftkafka.teaching.labs.small_inputs import small_calls
 from raftkafka.teaching.labs.solution import OutOfMemory, Solution, SolutionError
 
-DEFAULT_SEEDS = 20
 MAX_STUDIED_SEEDS = 3
 """The report explains one of the first random runs that fail. Later ones only need a verdict, so they end soon after a wrong answer."""
 MAX_ERRORS = 5

@@ -33,8 +33,8 @@ from raftkafka.teaching.labs.report import (
 )
 from raftkafka.teaching.labs.solution import StudentCode
 
-FULL_SEEDS = 20
-"""The number of seeds with which the search has the budget that it was tuned for."""
+DEFAULT_SEEDS = 20
+"""The number of random runs of a lab or a stage. The search was tuned for the budget that this number gives it."""
 CASES_SHARE = Fraction(3, 5)
 """The share of a stage's points for its scripted cases. The rest is for the random runs."""
 SEARCH_FAILURE_SHARE = Fraction(4, 5)
@@ -79,7 +79,7 @@ def check_project(
     return grading.report(rows, score, only_stages=stages)
 
 
-def first_failure(project: Project, source: str, *, seeds: int = FULL_SEEDS) -> FirstFailure | None:
+def first_failure(project: Project, source: str, *, seeds: int = DEFAULT_SEEDS) -> FirstFailure | None:
     """Plays the runs of `check_project`, the cheapest first, until one fails. Returns None exactly if the solution scores 100."""
     trials = Trials(project, StudentCode(source, project.file_name))
     stages = range(1, len(project.stages) + 1)
@@ -222,7 +222,7 @@ class _Grading:
             if run.finding is not None:
                 self._keep(trial, run)
                 return False, say("projects.search-failed", self._language, count=count, percent=SEARCH_FAILURE_SHARE * 100)
-        return True, say("projects.search-passed" if seeds >= FULL_SEEDS else "projects.search-shortened", self._language, count=count)
+        return True, say("projects.search-passed" if seeds >= DEFAULT_SEEDS else "projects.search-shortened", self._language, count=count)
 
     def _clearest_failure(self) -> tuple[Trial, ProjectRun]:
         """A student works on the earliest stage. There, a mistake names its cause, and a run with damage also shows why it matters."""

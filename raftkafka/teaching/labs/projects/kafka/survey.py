@@ -65,7 +65,7 @@ def metadata_view_of(checker: KafkaChecker, follower: Node) -> MetadataView:
 
 
 def unanswered_proposals(checker: KafkaChecker, broker: int) -> list[list[int]]:
-    """Returns the ISRs that a broker has proposed and for which it has no answer."""
+    """Returns the ISRs that a broker has proposed and for which it has no response."""
     known = checker.controller.known.get(broker)
     if known is None or known.leader != broker:
         return []

@@ -152,8 +152,8 @@ sim: $(VENV)/.runtime ## run one simulation and print a summary | SEED=7 PROFILE
 sim-many: $(VENV)/.runtime ## run many seeds in parallel until one fails | COUNT=500 PROFILE=all BREAK=rule
 	@$(RUN) sim-many $(SIM_SEED) $(SIM_CHOICE) --count $(call setting,COUNT,100)
 
-sim-search: $(VENV)/.runtime ## search random combinations of workloads and faults | MINUTES=5 (of CPU time) SEED=1 BREAK=rule | PAIRS=file (list the pairs that never met)
-	@$(RUN) sim-search $(SIM_SEED) $(call option,BREAK,--break) $(call option,MINUTES,--minutes) $(call option,PAIRS,--pairs)
+sim-search: $(VENV)/.runtime ## search random combinations of workloads and faults | MINUTES=5 (of CPU time) SEED=1 BREAK=rule ONLY=log | PAIRS=file (list the pairs that never met)
+	@$(RUN) sim-search $(SIM_SEED) $(call option,BREAK,--break) $(call option,MINUTES,--minutes) $(call option,PAIRS,--pairs) $(call option,ONLY,--only)
 
 sim-coverage: $(VENV)/.dev ## report the code that simulations never reach | SEED=1 COUNT=100 PROFILE=all
 	@$(RUN) sim-coverage $(SIM_SEED) $(call option,PROFILE,--profile) $(call option,COUNT,--count)

@@ -143,24 +143,37 @@ def sim_many(seed: int, fresh: bool, count: int, profile_name: str | None, broke
     help="Write every pair that never met to this file.",
 )
 @click.option("--exclusions", is_flag=True, help="List the combinations that the search avoids, with the reasons, and exit.")
+@click.option("--only", metavar="NAMES", help="Run only these searches, such as cluster or log, separated by commas.")
 @processes_option
 def sim_search(
-    minutes: float, seed: int | None, broken: str, keep_going: bool, pairs_file: Path | None, exclusions: bool, processes: int | None
+    minutes: float,
+    seed: int | None,
+    broken: str,
+    keep_going: bool,
+    pairs_file: Path | None,
+    exclusions: bool,
+    only: str | None,
+    processes: int | None,
 ) -> None:
     """Search for bugs in random combinations of workloads and faults.
 
-    Each seed combines workloads, cluster conditions, faults and held messages. The search ends at the first failure or when its time is
-    spent, and reports the pairs that never met.
+    Each seed of a cluster combines workloads, cluster conditions, faults and held messages. A part of the time goes to searches of single
+    components. The command ends at the first failure or when its time is spent, and reports the pairs that never met.
     """
     from raftkafka.cli.sim_input import rules_of
-    from raftkafka.cli.sim_search import SearchOptions, print_exclusions, search
+    from raftkafka.cli.sim_search import SearchOptions, print_exclusions, search, search_weights
 
     if math.isnan(minutes):
         raise click.UsageError("--minutes must be a number.")
     if exclusions:
         print_exclusions()
         return
+    names = tuple(only.split(",")) if only else ()
+    for name in names:
+        if name not in search_weights():
+            raise click.UsageError(f"--only: there is no search {name!r}. The searches are {', '.join(search_weights())}.")
     options = SearchOptions(
+        only=names,
         first_seed=_fresh_seed() if seed is None else seed,
         cpu_minutes=minutes,
         broken_rules=rules_of(broken),

@@ -10,9 +10,10 @@ import multiprocessing
 import time
 import traceback
 from collections import Counter, deque
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future, ProcessPoolExecutor
 from itertools import islice
+from typing import TypeVar
 
 import attrs
 
@@ -23,7 +24,12 @@ from raftkafka.simulation.garbage import THRESHOLDS
 from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.run import run_seed
 from raftkafka.simulation.search.pairs import Meetings
+from raftkafka.simulation.search.searches import SEARCHES
 from raftkafka.simulation.shrink import Case, Failure, failure_of, first_failure
+from raftkafka.simulation.world import Violation
+
+AnyJob = TypeVar("AnyJob")
+AnyReport = TypeVar("AnyReport")
 
 
 @attrs.frozen(kw_only=True)
@@ -71,6 +77,39 @@ def run_job(job: Job) -> Report:
     )
 
 
+@attrs.frozen(kw_only=True)
+class SearchJob:
+    """Consecutive seeds of one of the searches in `SEARCHES`."""
+
+    search: str
+    seeds: range
+    broken_rules: tuple[Rule, ...] = ()
+
+
+@attrs.frozen(kw_only=True)
+class SearchReport:
+    """The result of a `SearchJob`, with the failure of each seed that failed."""
+
+    job: SearchJob
+    failures: Mapping[int, Failure]
+    cpu_s: float = attrs.field(default=0.0, eq=False)
+
+
+def run_search_job(job: SearchJob) -> SearchReport:
+    """Runs a job of a search in the current process."""
+    began_s = time.process_time()
+    failures = {}
+    for seed in job.seeds:
+        try:
+            SEARCHES[job.search].run(seed, frozenset(job.broken_rules))
+        except Violation as violation:
+            lines = (violation.text, violation.before, violation.after, *getattr(violation, "__notes__", ()))
+            failures[seed] = Failure(invariant=violation.invariant, text="\n".join(filter(None, lines)))
+        except Exception as error:
+            failures[seed] = Failure(invariant=f"no exception: {type(error).__name__}", text=f"{error}\n{traceback.format_exc()}")
+    return SearchReport(job=job, failures=failures, cpu_s=time.process_time() - began_s)
+
+
 def reduce_gc_frequency() -> None:
     """Makes garbage collections rare. A simulation allocates many objects but few cycles, and imported objects never become garbage."""
     gc.freeze()
@@ -92,11 +131,15 @@ class Workers:
         self._pool.shutdown(wait=True, cancel_futures=True)
 
     def reports(self, jobs: Iterable[Job]) -> Iterator[Report]:
-        """Yields the reports in job order. It submits only enough jobs to keep all processes busy."""
-        in_flight: deque[Future[Report]] = deque()
+        """Yields the reports of simulations in job order."""
+        return self.map(run_job, jobs)
+
+    def map(self, run: Callable[[AnyJob], AnyReport], jobs: Iterable[AnyJob]) -> Iterator[AnyReport]:
+        """Yields the result of `run` for each job, in order. It submits only enough jobs to keep all processes busy."""
+        in_flight: deque[Future[AnyReport]] = deque()
         remaining = iter(jobs)
         while True:
-            in_flight.extend(self._pool.submit(run_job, job) for job in islice(remaining, 2 * self.count - len(in_flight)))
+            in_flight.extend(self._pool.submit(run, job) for job in islice(remaining, 2 * self.count - len(in_flight)))
             if not in_flight:
                 return
             yield in_flight.popleft().result()

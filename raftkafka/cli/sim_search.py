@@ -1,13 +1,12 @@
-"""`raftkafka sim-search`: runs seeds of the general search for a given CPU time, and reports failures and the pairs that never met."""
+"""`raftkafka sim-search`: shares a given CPU time among the searches, and reports failures and the pairs that never met."""
 
 from __future__ import annotations
 
-import itertools
 import sys
 import textwrap
 import time
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import attrs
@@ -15,11 +14,12 @@ import attrs
 from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.rules import Rule
 from raftkafka.cli.sim_input import RunInput, profile_of
-from raftkafka.cli.sim_jobs import Job, Report, Workers
+from raftkafka.cli.sim_jobs import Job, Report, SearchJob, SearchReport, Workers, run_job, run_search_job
 from raftkafka.cli.sim_many import QUIET_INTERVAL_S
 from raftkafka.simulation.profiles import SEARCH
 from raftkafka.simulation.search.exclusions import describe_exclusions
 from raftkafka.simulation.search.pairs import Meetings, PairCoverage, coverage_of
+from raftkafka.simulation.search.searches import CLUSTER, CLUSTER_WEIGHT, SEARCHES
 from raftkafka.simulation.search.swarm import draw_swarm
 
 SHOWN_PAIRS = 4
@@ -37,31 +37,64 @@ class SearchOptions:
     keep_going: bool = False
     pairs_file: Path | None = None
     processes: int = 1
+    only: tuple[str, ...] = ()
+    """The names of the searches to run. If there are none, all searches run."""
+
+
+@attrs.define(kw_only=True)
+class _Progress:
+    """The progress of one search. The jobs that are submitted and have not finished yet are in flight."""
+
+    weight: int
+    next_seed: int
+    submitted_jobs: int = 0
+    finished_jobs: int = 0
+    seeds: int = 0
+    cpu_s: float = 0.0
+
+    @property
+    def used_share(self) -> float:
+        """The CPU time per unit of weight, with an estimate for the jobs in flight."""
+        job_s = self.cpu_s / self.finished_jobs if self.finished_jobs else 1.0
+        return self.submitted_jobs * job_s / self.weight
 
 
 @attrs.define
 class _Totals:
-    seeds: int = 0
+    searches: dict[str, _Progress]
     failed: int = 0
-    cpu_s: float = 0.0
     meetings: Meetings = attrs.field(factory=Meetings)
 
-    def add(self, report: Report) -> None:
-        self.seeds += 1
-        self.cpu_s += report.cpu_s
+    @property
+    def cpu_s(self) -> float:
+        return sum(progress.cpu_s for progress in self.searches.values())
+
+    def add(self, report: Report | SearchReport) -> None:
+        progress = self.searches[CLUSTER if isinstance(report, Report) else report.job.search]
+        progress.finished_jobs += 1
+        progress.cpu_s += report.cpu_s
+        if isinstance(report, SearchReport):
+            progress.seeds += len(report.job.seeds)
+            self.failed += len(report.failures)
+            return
+        progress.seeds += 1
         if report.failure is None:
             self.meetings |= report.meetings.with_ingredients(draw_swarm(report.job.seed).ingredients)
         else:
             self.failed += 1
 
     def __str__(self) -> str:
-        return f"{self.seeds} {'seed' if self.seeds == 1 else 'seeds'} in {self.cpu_s / 60:.1f} CPU minutes, {self.failed} failed"
+        counts = {name: progress.seeds for name, progress in self.searches.items() if progress.seeds}
+        seeds = sum(counts.values())
+        parts = f" ({', '.join(f'{name} {count}' for name, count in counts.items())})" if len(counts) > 1 else ""
+        return f"{seeds} {'seed' if seeds == 1 else 'seeds'} in {self.cpu_s / 60:.1f} CPU minutes, {self.failed} failed{parts}"
 
 
 def search(options: SearchOptions) -> int:
     """Runs the search. Returns 0 if it spent its time and every seed passed, else 1."""
     print(f"starting at seed {options.first_seed}", flush=True)
-    totals = _Totals()
+    weights = search_weights()
+    totals = _Totals({name: _Progress(weight=weights[name], next_seed=options.first_seed) for name in options.only or weights})
     was_interrupted = False
     try:
         _run_seeds(options, totals)
@@ -71,11 +104,16 @@ def search(options: SearchOptions) -> int:
     coverage = coverage_of(totals.meetings)
     if options.pairs_file is not None:
         write_atomically(options.pairs_file, _missing_pairs_text(coverage))
-    if options.keep_going or not totals.failed:
+    if CLUSTER in totals.searches and (options.keep_going or not totals.failed):
         _print_coverage(coverage)
         print(f"{options.pairs_file or '--pairs FILE (make: PAIRS=FILE)'} lists every pair that never met.")
     print(totals)
     return 1 if totals.failed or was_interrupted else 0
+
+
+def search_weights() -> dict[str, int]:
+    """Returns the weight of each search by its name, starting with the search of whole clusters."""
+    return {CLUSTER: CLUSTER_WEIGHT, **{name: each.weight for name, each in SEARCHES.items()}}
 
 
 def print_exclusions() -> None:
@@ -86,21 +124,52 @@ def print_exclusions() -> None:
 
 
 def _run_seeds(options: SearchOptions, totals: _Totals) -> None:
-    profile = profile_of(SEARCH)
-    jobs = (Job(seed=seed, profile=profile, broken_rules=options.broken_rules) for seed in itertools.count(options.first_seed))
     last_progress_s = time.monotonic()
     with Workers(options.processes) as workers:
-        for report in workers.reports(jobs):
+        for report in workers.map(_run_job, _jobs(options, totals)):
             totals.add(report)
-            if report.failure is not None:
+            if isinstance(report, SearchReport):
+                _print_search_failures(report)
+            elif report.failure is not None:
                 _print_failure(report)
-                if not options.keep_going:
-                    return
+            if totals.failed and not options.keep_going:
+                return
             if totals.cpu_s >= options.cpu_minutes * 60:
                 return
             if time.monotonic() - last_progress_s >= QUIET_INTERVAL_S:
                 last_progress_s = time.monotonic()
                 print(totals, file=sys.stderr, flush=True)
+
+
+def _jobs(options: SearchOptions, totals: _Totals) -> Iterator[Job | SearchJob]:
+    """Yields jobs without end, each for the search that has used the least of its share of the CPU time."""
+    profile = profile_of(SEARCH)
+    while True:
+        name, progress = min(totals.searches.items(), key=lambda each: each[1].used_share)
+        seeds = range(progress.next_seed, progress.next_seed + (1 if name == CLUSTER else SEARCHES[name].seeds_per_job))
+        progress.next_seed = seeds.stop
+        progress.submitted_jobs += 1
+        if name == CLUSTER:
+            yield Job(seed=seeds.start, profile=profile, broken_rules=options.broken_rules)
+        else:
+            yield SearchJob(search=name, seeds=seeds, broken_rules=options.broken_rules)
+
+
+def _run_job(job: Job | SearchJob) -> Report | SearchReport:
+    return run_job(job) if isinstance(job, Job) else run_search_job(job)
+
+
+def _print_search_failures(report: SearchReport) -> None:
+    """Prints the first failure of a job in full, and one line for each further failure."""
+    job = report.job
+    rules = f" --break {','.join(rule.value for rule in job.broken_rules)}" if job.broken_rules else ""
+    for number, (seed, failure) in enumerate(report.failures.items()):
+        first_line, _, details = failure.text.partition("\n")
+        print(f"seed {seed} of the search {job.search} failed: {failure.invariant}: {first_line}")
+        if number == 0:
+            if details:
+                print(textwrap.indent(details.rstrip(), "    "))
+            print(f"    Repeat it with: raftkafka sim-search --only {job.search} --seed {seed}{rules}", flush=True)
 
 
 def _print_failure(report: Report) -> None:

@@ -12,9 +12,11 @@ import pytest
 from click.testing import CliRunner, Result
 
 from raftkafka.base.observed import observed
+from raftkafka.base.rules import Rules
 from raftkafka.cli.commands import commands
 from raftkafka.cli.sim_input import RunInput, run_input
 from raftkafka.faults.kinds import KINDS, RELEASE_EVENTS, Runtime, kinds_of
+from raftkafka.operating_system import is_linux
 from raftkafka.simulation.cluster import SimCluster
 from raftkafka.simulation.faults import Fault, FaultPlan
 from raftkafka.simulation.profiles import SEARCH, Profile, load_profile
@@ -24,8 +26,10 @@ from raftkafka.simulation.search.episodes import draw_episodes
 from raftkafka.simulation.search.exclusions import EXCLUSIONS, OVERLOADS, REQUIREMENTS, UNUSED_FAULTS, describe_exclusions, is_excluded
 from raftkafka.simulation.search.ingredients import CONDITIONS, INGREDIENTS, Ingredient
 from raftkafka.simulation.search.pairs import MeetingRecorder, Meetings, coverage_of, pair_of
+from raftkafka.simulation.search.searches import SEARCHES, Search
 from raftkafka.simulation.search.swarm import SEARCHED_KINDS, draw_swarm
 from raftkafka.simulation.workload.settings import WorkloadSettings
+from raftkafka.simulation.world import Violation
 
 NOT_A_WORKLOAD = {
     "crowded_brokers": "places the replicas for the lessons and the balancing profiles",
@@ -167,10 +171,32 @@ def test_command_spends_its_time_and_reports_the_missing_pairs(tmp_path: Path) -
 
 @pytest.mark.long
 def test_command_stops_at_a_failure_and_says_how_to_repeat_it() -> None:
-    done = call("sim-search", "--seed", "1", "--jobs", "1", "--break", "acks-all-waits-for-the-high-watermark")
+    done = call("sim-search", "--seed", "1", "--jobs", "1", "--only", "cluster", "--break", "acks-all-waits-for-the-high-watermark")
     assert done.exit_code == 1
     assert " failed: " in done.output
     assert "Shrink it with: " in done.output
+
+
+def _fails_at_seed_12(seed: int, disabled_rules: Rules) -> None:
+    if seed == 12:
+        raise Violation("the value is wrong", invariant="model")
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not is_linux(), reason="only a forked worker sees the changed table")
+def test_command_runs_another_search_and_says_how_to_repeat_its_failure(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(SEARCHES, "example", Search(run=_fails_at_seed_12, weight=1, seeds_per_job=5))
+    done = call("sim-search", "--only", "example", "--seed", "1", "--jobs", "1")
+    assert done.exit_code == 1
+    assert "seed 12 of the search example failed: model: the value is wrong" in done.output
+    assert "raftkafka sim-search --only example --seed 12\n" in done.output
+    assert "15 seeds in " in done.output
+
+
+def test_command_rejects_an_unknown_search() -> None:
+    done = call("sim-search", "--only", "clutser")
+    assert done.exit_code == 2
+    assert "The searches are cluster" in done.output
 
 
 @pytest.mark.parametrize("minutes", ["nan", "inf", "0", "soon"])

@@ -8,6 +8,7 @@ Read in this order:
 - `swarm.py` picks the rows of one seed.
 - `episodes.py` generates the seed's fault plan, in which faults and held messages overlap on one node.
 - `pairs.py` measures which rows met in a run, and reports the pairs that never met.
+- `searches.py` lists the other searches that share the CPU time of `raftkafka sim-search`.
 
 Source: Groce et al., "Swarm Testing" (2012).
 """

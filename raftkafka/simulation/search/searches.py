@@ -1,0 +1,32 @@
+"""The table of the searches that `raftkafka sim-search` runs besides the search of whole clusters.
+
+To add a search, write a function that runs one seed and add a row to `SEARCHES`. The command then gives the search its share of the CPU
+time, reports its failures, and runs it alone with `--only NAME`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+
+import attrs
+
+from raftkafka.base.rules import Rules
+
+CLUSTER = "cluster"
+"""The name of the search of whole clusters, which runs the profile `search`."""
+CLUSTER_WEIGHT = 60
+
+
+@attrs.frozen(kw_only=True)
+class Search:
+    """A search whose runs depend only on their seeds."""
+
+    run: Callable[[int, Rules], object]
+    """Runs one seed with these safety rules disabled. It fails by raising `Violation` or any other exception, whose notes are printed."""
+    weight: int
+    """The CPU time of this search, relative to the other weights and to `CLUSTER_WEIGHT`."""
+    seeds_per_job: int = 1
+    """How many seeds a worker process runs at a time. They should take about a second together."""
+
+
+SEARCHES: Mapping[str, Search] = {}

@@ -40,6 +40,18 @@ class Persist:
     syncs: tuple[str, ...] = ()
 
 
+@attrs.frozen(kw_only=True)
+class FileStamp:
+    """What a copy of a file does not preserve. A new file has another `inode`, and a write in place sets `change_time_ns`.
+
+    A file system may reuse the inode of a deleted file, and some file shares change the inodes at each mount. The device number is left
+    out, because it can change with a reboot or a new container.
+    """
+
+    inode: int
+    change_time_ns: int
+
+
 class DiskFile(Protocol):
     """An open file. Every method may raise `DiskError`, after which the state of the file is unknown and its owner goes offline."""
 
@@ -79,6 +91,9 @@ class Disk(Protocol):
         """Maps an existing file into memory, at its current size. The mapping ends when nothing refers to it."""
 
     def exists(self, path: str) -> bool: ...
+
+    def stamp(self, path: str) -> FileStamp:
+        """Returns the stamp of an existing file."""
 
     def list_dir(self, path: str) -> list[str]:
         """Returns the sorted names in a directory, or an empty list if the directory does not exist."""

@@ -492,6 +492,8 @@ def _lifecycle_settings(
             rack=config.broker_rack,
             directories=logs.placement.online_ids() or (meta.directory_id,),
             previous_broker_epoch=logs.previous_broker_epoch,
+            is_copy=logs.is_copy,
+            was_shut_down=all(directory.clean for directory in logs.placement.directories),
             config=config,
         )
 

@@ -7,6 +7,7 @@ Invariants
   the broker epoch.
 - A registration without the previous broker epoch is *unclean*: the broker may have lost records, so it leaves every ISR and ELR (KIP-966).
   A broker sends its previous epoch after a graceful shutdown, or after a crash without a host reboot, if all its logs are complete.
+- A copy of a broker's files that registers uncleanly is not elected as the last known leader. The controller compares the logs instead.
 - A broker that asks to be fenced keeps its leaderships until every broker that could take over has contacted this controller or is fenced.
 - A broker may finish its controlled shutdown only when it leads no partitions and all other live brokers have applied that change.
 
@@ -89,7 +90,7 @@ def decide_register(
     before = Decision()
     if old is not None and old.is_active and not unclean:
         image, before = decide_correlated_failure(image, request.node_id, sessions, settings, now_ms)
-    changes = changes_without(image, settings, request.node_id, unclean=unclean)
+    changes = changes_without(image, settings, request.node_id, unclean=unclean, is_copy=unclean and request.may_be_copy)
     return Decision(
         reply=RegisterBrokerReply(),
         records=[*before.records, *changes, _registration_record(request, broker_epoch=-1, fenced=True)],

@@ -40,15 +40,21 @@ def may_lead(image: MetadataImage, partition: PartitionRegistration, live: froze
     return lambda node_id: node_id in live and image.brokers[node_id].has_online(partition.directory(node_id))
 
 
-def changes_without(image: MetadataImage, settings: BrokerSettings, node_id: NodeId, *, unclean: bool) -> list[PartitionChangeRecord]:
-    """Returns the changes that remove a broker from all ISRs. With `unclean` it may have lost records, so it leaves all ELRs too."""
+def changes_without(
+    image: MetadataImage, settings: BrokerSettings, node_id: NodeId, *, unclean: bool, is_copy: bool = False
+) -> list[PartitionChangeRecord]:
+    """Returns the changes that remove a broker from all ISRs. With `unclean` it may have lost records, so it leaves all ELRs too.
+
+    With `is_copy` it may lack any number of records, so it also loses its priority as the last known leader.
+    """
 
     def concerns(partition: PartitionRegistration) -> bool:
-        return node_id in partition.isr or partition.leader == node_id or (unclean and node_id in partition.elr)
+        is_eligible = (unclean and node_id in partition.elr) or (is_copy and node_id in partition.last_known_elr)
+        return node_id in partition.isr or partition.leader == node_id or is_eligible
 
     def target(partition: PartitionRegistration) -> PartitionTarget:
         isr = tuple(replica for replica in partition.isr if replica != node_id)
-        return PartitionTarget(isr=isr, unclean_shutdown=(node_id,) if unclean else ())
+        return PartitionTarget(isr=isr, unclean_shutdown=(node_id,) if unclean else (), incomplete=node_id if is_copy else None)
 
     return _changes(image, settings, concerns, target, live=active_brokers(image) - {node_id})
 

@@ -34,6 +34,8 @@ class RegisterBroker:
     rack: str | None = None
     directories: tuple[DirectoryId, ...] = ()
     previous_broker_epoch: int = -1
+    may_be_copy: bool = False
+    """Whether the broker's files count as an outdated copy, unless `previous_broker_epoch` is the last epoch that the broker got."""
 
 
 @attrs.frozen(kw_only=True)

@@ -27,7 +27,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 import attrs
 
-from raftkafka.base.disk import Buffer, FileWrite, MappedWords, Persist
+from raftkafka.base.disk import Buffer, FileStamp, FileWrite, MappedWords, Persist
 from raftkafka.base.errors import DiskError
 from raftkafka.operating_system import boot_id, sync_batch, sync_file, write_buffers
 
@@ -225,6 +225,14 @@ class PosixDisk:
 
     def exists(self, path: str) -> bool:
         return os.path.lexists(self.absolute(path)) and not (self._failing and self._fails(path))
+
+    def stamp(self, path: str) -> FileStamp:
+        self.raise_if_failed(path)
+        try:
+            found = os.stat(self.absolute(path))
+        except OSError as error:
+            raise _disk_error(path, error) from error
+        return FileStamp(inode=found.st_ino, change_time_ns=found.st_ctime_ns)
 
     def list_dir(self, path: str) -> list[str]:
         self.raise_if_failed(path)

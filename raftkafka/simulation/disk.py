@@ -29,7 +29,7 @@ from collections.abc import Iterator, Sequence
 
 import attrs
 
-from raftkafka.base.disk import Buffer, DiskFile, MappedWords, Persist
+from raftkafka.base.disk import Buffer, DiskFile, FileStamp, MappedWords, Persist
 from raftkafka.base.errors import DiskError
 
 PENDING_LIMIT = 10_000
@@ -56,7 +56,7 @@ class KilledMidStep(BaseException):
 class _Content:
     """The contents of a file. Reads see `data`; the durable version is `data[:durable_size] + truncated_durable_tail`."""
 
-    __slots__ = ("data", "durable_size", "shortenings", "truncated_durable_tail", "written")
+    __slots__ = ("data", "durable_size", "external_changes", "inode", "shortenings", "truncated_durable_tail", "written")
 
     def __init__(self, data: bytes = b"") -> None:
         self.data = bytearray(data)
@@ -66,8 +66,12 @@ class _Content:
         """The bytes that the node wrote, if `data` was changed externally."""
         self.shortenings = 0
         """How often the file was shortened externally."""
+        self.external_changes = 0
+        self.inode = 0
+        """It is assigned when the file is first stamped."""
 
     def remember_written(self) -> None:
+        self.external_changes += 1
         if self.written is None:
             self.written = bytearray(self.data)
 
@@ -265,6 +269,7 @@ class SimDisk:
         self._root = _Directory()
         self._pending: dict[_Change, None] = {}
         self._change_count = 0
+        self._inode_count = 0
         self._removed: dict[str, _Content] = {}
         """The files that were removed externally while the current process was running, by path."""
         self._shortened: list[_Content] = []
@@ -294,6 +299,14 @@ class SimDisk:
 
     def exists(self, path: str) -> bool:
         return self._find(path) is not None and not self._fails(path)
+
+    def stamp(self, path: str) -> FileStamp:
+        """Returns the stamp of a file. No inode is reused, and only external changes advance the change time."""
+        self.raise_if_failed(path)
+        content = self._file(path)
+        if not content.inode:
+            content.inode = self._inode_count = self._inode_count + 1
+        return FileStamp(inode=content.inode, change_time_ns=content.external_changes)
 
     def list_dir(self, path: str) -> list[str]:
         self.raise_if_failed(path)

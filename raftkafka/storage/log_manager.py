@@ -84,6 +84,8 @@ class LogManager:
 
         Otherwise -1. It also becomes -1 if loading finds that data is missing (see `lost`).
         """
+        self.is_copy = False
+        """Whether the files are a copy, such as a restored backup (`recovery/running_marker.py`). `identify` sets it."""
         self.lost = False
         """Whether this process knows that written data may have been lost."""
         self.failure: str | None = None
@@ -186,12 +188,15 @@ class LogManager:
     def identify(self) -> None:
         """Reads the directory ids and how the previous process exited. The broker needs these to register before its logs are open."""
         self._loading = True
+        self._running.load()
         self._in_each(lambda directory: directory.load_identity(self._disk))
         if self.placement.online_ids():
             self._in_each(_require_identity)
+        self._running.identify()
+        self.is_copy = self._running.is_copy
         self.verification.was_killed = self._running.is_from_this_boot()
         epochs = list(dict.fromkeys(directory.clean_broker_epoch for directory in self.placement.directories))
-        if len(epochs) == 1 and epochs[0] is not None:
+        if len(epochs) == 1 and epochs[0] is not None and not self._running.is_copy_of_running_node:
             self.previous_broker_epoch = epochs[0]
         elif not self._settings.like_kafka:  # In Apache Kafka, even a kill without a reboot is an unclean shutdown.
             self.previous_broker_epoch = self._running.killed_epoch()
@@ -218,6 +223,7 @@ class LogManager:
         for directory in list(self.placement.online()):
             yield from self._in_directory(directory, self.moves.restarting_moves(found[directory.path].copies))
         self.verification.begin_recording()
+        self._running.renew_stamps()
         if self.verification.incomplete or any(log.offline_reason is not None for log in self._logs.values()):
             self._note_data_loss()
         self._loading = False
@@ -493,7 +499,7 @@ class LogManager:
         for log in self._logs_in(directory):
             self._checkpoints.note(directory, log)
         writes = [*directory.changed_checkpoints(), self.verification.final_write(directory), _marker(directory, broker_epoch)]
-        self._flushes.begin(Flush(directory=directory), writes=writes)
+        self._flushes.begin(Flush(directory=directory), writes=writes, syncs=[self._running.mark_stopped(directory)])
 
     # Loading.
 

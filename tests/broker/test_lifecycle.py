@@ -23,6 +23,8 @@ class LifecycleHarness:
     channel: ControllerChannel = attrs.field(init=False)
     lifecycle: BrokerLifecycle = attrs.field(init=False)
     previous_broker_epoch: int = -1
+    is_copy: bool = False
+    was_shut_down: bool = False
     ready: bool = True
     lost: bool = False
 
@@ -35,6 +37,8 @@ class LifecycleHarness:
             rack=None,
             directories=(DirectoryId(b"a" * 16),),
             previous_broker_epoch=self.previous_broker_epoch,
+            is_copy=self.is_copy,
+            was_shut_down=self.was_shut_down,
             config=BrokerSettings(broker_heartbeat_interval_ms=500),
         )
         self.channel = ControllerChannel(send=self._send)
@@ -184,3 +188,13 @@ def test_broker_that_has_asked_to_shut_down_may_miss_a_confirmed_acl_change() ->
     assert broker.lifecycle.is_awaited_by_controller
     broker.stop_at(100)
     assert not broker.lifecycle.is_awaited_by_controller
+
+
+def test_registration_says_whether_an_unconfirmed_broker_epoch_means_that_the_files_are_a_copy() -> None:
+    def may_be_copy(broker: LifecycleHarness) -> bool:
+        return next(request.may_be_copy for _, request in broker.sent if isinstance(request, RegisterBroker))
+
+    assert may_be_copy(LifecycleHarness(is_copy=True))
+    assert may_be_copy(LifecycleHarness(previous_broker_epoch=3, was_shut_down=True))
+    assert not may_be_copy(LifecycleHarness(previous_broker_epoch=3))
+    assert not may_be_copy(LifecycleHarness(was_shut_down=True))

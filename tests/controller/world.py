@@ -97,7 +97,7 @@ class World:
         return replies[0]
 
     def register(
-        self, node_id: int, *, previous_epoch: int = -1, rack: str | None = None, incarnation: bytes | None = None
+        self, node_id: int, *, previous_epoch: int = -1, rack: str | None = None, incarnation: bytes | None = None, is_copy: bool = False
     ) -> RegisterBrokerReply:
         self.incarnations += 1
         reply: RegisterBrokerReply = self.call(
@@ -108,6 +108,7 @@ class World:
                 listeners=(ListenerEndpoint(name="PLAINTEXT", host="127.0.0.1", port=9091 + node_id),),
                 rack=rack,
                 previous_broker_epoch=previous_epoch,
+                may_be_copy=is_copy,
             )
         )
         return reply

@@ -81,6 +81,9 @@ class LifecycleSettings:
     directories: tuple[DirectoryId, ...]
     previous_broker_epoch: int
     config: BrokerSettings
+    is_copy: bool = False
+    was_shut_down: bool = False
+    """Whether `previous_broker_epoch` is that of a graceful shutdown. If the broker has had a later one, its files are an old copy."""
     shutdown_timeout_ms: int = 10_000
 
 
@@ -295,6 +298,7 @@ class BrokerLifecycle:
             rack=settings.rack,
             directories=settings.directories,
             previous_broker_epoch=settings.previous_broker_epoch if nothing_lost else -1,
+            may_be_copy=settings.is_copy or (settings.was_shut_down and nothing_lost),
         )
         deadline_ms = min(now_ms + self._timeout.timeout_ms(now_ms), self._registration_deadline_ms)
         self._channel.request(request, lambda reply: self._registered(reply, nothing_lost), deadline_ms=deadline_ms, is_timed=True)

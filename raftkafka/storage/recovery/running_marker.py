@@ -1,4 +1,5 @@
-"""The marker that a running process writes to its log directories. The next process uses it to tell whether the host has lost data.
+"""The marker that a process writes to its log directories. The next process uses it to tell whether the host has lost data, and whether
+it has the original files or a copy.
 
 A process that exits without a clean shutdown loses its unflushed data only if the host goes down too. While the host stays up, the
 operating system keeps every byte that was written. So the marker records the host's boot id and the broker epoch.
@@ -6,68 +7,163 @@ operating system keeps every byte that was written. So the marker records the ho
 A killed process has lost nothing, and its replicas stay eligible to lead as after a clean shutdown (KIP-966), if all of these hold:
 - The marker in every log directory names the current boot. An unknown boot id never matches.
 - All markers name the same broker epoch, which the controller compares with the last one that it assigned.
+- The files are not a copy.
 - No directory and no fsync has failed since, because the kernel may have dropped the pages that it could not write.
 - Recovery truncated at most the write that the kill interrupted, which was never acknowledged.
 - Every log still has the records that were written to it (`lifecycle/verification.py`).
 
-Invariant: the marker is withdrawn before recovery truncates a completed write, so that a second kill cannot hide the loss. The withdrawal
-needs no fsync, because a power failure that undoes it also ends the boot that the marker names.
+A copy proves nothing about its logs, because the original may have acknowledged more records since. The marker therefore records what a
+copy does not preserve:
 
-Format: JSON with a version. A marker with a newer version counts as missing.
+| recorded | changed by | compared |
+| --- | --- | --- |
+| the inode and the change time of `meta.properties` | a tool that writes every file, also in place | always |
+| the inode of the marker itself | a tool that replaces only the files that differ, with those of another process | always |
+| the inode of `log-bounds` | such a tool, with the files of the same process | after a kill without a reboot |
+
+A file system without stable inodes makes the original look like a copy. The controller then compares logs, which costs only availability.
+A stopped node needs none of this: its copy is outdated exactly if the controller does not confirm its broker epoch.
+
+Invariants
+- The marker is withdrawn before recovery truncates a completed write, so that a second kill cannot hide the loss. The withdrawal needs no
+  fsync, because a power failure that undoes it also ends the boot that the marker names.
+- A power failure never makes the original look like a copy.
+- A copy stays marked as one until the controller has registered the broker.
+
+Format: JSON with a version. A marker with a newer version counts as missing. Releases up to 0.5.0 write no `stamps`, and ignore them.
 """
 
 from __future__ import annotations
 
 import contextlib
 import json
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 
-from raftkafka.base.disk import Disk, write_new_file
+import attrs
+
+from raftkafka.base.disk import Disk
 from raftkafka.base.errors import DiskError
 from raftkafka.base.rules import Rule, Rules
+from raftkafka.storage.bounds_file import BOUNDS_FILE
 from raftkafka.storage.directories.log_directory import LogDirectory
+from raftkafka.storage.directories.meta_properties import META_PROPERTIES_FILE
 
 RUNNING_FILE = "running-broker"
 VERSION = 1
 NOTHING_KNOWN = -1
 
 
+@attrs.frozen(kw_only=True)
+class _Marker:
+    """The content of the marker in one directory."""
+
+    boot_id: str = ""
+    broker_epoch: int = NOTHING_KNOWN
+    is_stopped: bool = False
+    """Whether the process had made all its logs durable in a graceful shutdown."""
+    is_copy: bool = False
+    stamps: Mapping[str, list[int]] | None = None
+
+
 class RunningMarker:
     """The marker in all log directories of a node."""
 
     def __init__(self, disk: Disk, directories: Callable[[], Iterable[LogDirectory]], disabled_rules: Rules) -> None:
+        self.is_copy = False
+        """Whether a directory is a copy, or was left by a killed process of a release that cannot show otherwise."""
+        self.is_copy_of_running_node = False
+        """Whether the original was still running when it was copied. A clean shutdown marker in the copy then describes other logs."""
         self._disk = disk
         self._directories = directories
         self._unsafe_ignore_reboot = Rule.DETECT_REBOOTS in disabled_rules
+        self._markers: dict[LogDirectory, _Marker] = {}
+
+    def load(self) -> None:
+        """Reads the markers. Call it before any file is changed."""
+        for directory in self._directories():
+            with contextlib.suppress(DiskError, ValueError, KeyError, TypeError):
+                self._markers[directory] = self._read(directory)
+
+    def identify(self) -> None:
+        """Sets the attributes that tell a copy from the original. Call it when the clean shutdown markers have been read."""
+        for directory, marker in self._markers.items():
+            if marker.is_copy or (marker.stamps is None and self._is_same_boot(marker) and not directory.clean):
+                self._markers[directory] = attrs.evolve(marker, is_copy=True)
+                self.is_copy = True
+                self.is_copy_of_running_node |= not marker.is_stopped
 
     def killed_epoch(self) -> int:
         """Returns the broker epoch of the previous process if it was killed without losing data, or -1 if data may be missing."""
-        epochs = {self._read(directory, in_any_boot=self._unsafe_ignore_reboot) for directory in self._directories()}
-        return epochs.pop() if len(epochs) == 1 else NOTHING_KNOWN
+        markers = [self._markers.get(directory, _Marker()) for directory in self._directories()]
+        epochs = {marker.broker_epoch if self._is_same_boot(marker) or self._unsafe_ignore_reboot else NOTHING_KNOWN for marker in markers}
+        return epochs.pop() if len(epochs) == 1 and not self.is_copy else NOTHING_KNOWN
 
     def is_from_this_boot(self) -> bool:
         """Returns whether any directory has a marker that was written during the current boot."""
-        return any(self._read(directory, in_any_boot=False) != NOTHING_KNOWN for directory in self._directories())
+        return any(self._is_same_boot(self._markers.get(directory, _Marker())) for directory in self._directories())
 
     def write(self, broker_epoch: int) -> None:
-        """Writes the marker for this broker epoch. If the write fails, an older epoch remains, which the controller will not accept."""
-        data = json.dumps({"version": VERSION, "boot": self._disk.boot_id, "brokerEpoch": broker_epoch}).encode()
-        self._replace(data)
+        """Writes the marker for this broker epoch. If the write fails, the next process counts as one that has lost data."""
+        for directory in self._directories():
+            self._write(directory, _Marker(boot_id=self._disk.boot_id, broker_epoch=broker_epoch))
+
+    def renew_stamps(self) -> None:
+        """Writes the markers again. Call it when this process has replaced `log-bounds`."""
+        for directory in self._directories():
+            if directory in self._markers:
+                self._write(directory, self._markers[directory])
 
     def withdraw(self) -> None:
-        """Invalidates the marker, because written data may have been lost."""
-        self._replace(b"")
-
-    def _replace(self, data: bytes) -> None:
+        """Invalidates the marker's broker epoch, because written data may have been lost."""
         for directory in self._directories():
-            with contextlib.suppress(DiskError):
-                write_new_file(self._disk, directory.file(RUNNING_FILE), data)
+            self._write(directory, _Marker(is_copy=self._markers.get(directory, _Marker()).is_copy))
 
-    def _read(self, directory: LogDirectory, *, in_any_boot: bool) -> int:
+    def mark_stopped(self, directory: LogDirectory) -> str:
+        """Records that a graceful shutdown has made the logs of a directory durable. Returns the path that the caller must fsync."""
+        self._write(directory, attrs.evolve(self._markers.get(directory, _Marker()), is_stopped=True))
+        return directory.file(RUNNING_FILE)
+
+    def _is_same_boot(self, marker: _Marker) -> bool:
+        return bool(self._disk.boot_id) and marker.boot_id == self._disk.boot_id
+
+    def _write(self, directory: LogDirectory, marker: _Marker) -> None:
+        self._markers[directory] = marker
         path = directory.file(RUNNING_FILE)
-        try:
-            stored = json.loads(self._disk.read_file(path)) if self._disk.exists(path) else {}
-            is_same_boot = bool(self._disk.boot_id) and stored["boot"] == self._disk.boot_id
-            return int(stored["brokerEpoch"]) if stored["version"] == VERSION and (is_same_boot or in_any_boot) else NOTHING_KNOWN
-        except (DiskError, ValueError, KeyError, TypeError):
-            return NOTHING_KNOWN
+        with contextlib.suppress(DiskError):
+            self._disk.delete(path)
+            with contextlib.closing(self._disk.open(path, create=True)) as file:
+                stored = {
+                    "version": VERSION,
+                    "boot": marker.boot_id,
+                    "brokerEpoch": marker.broker_epoch,
+                    "stopped": marker.is_stopped,
+                    "copy": marker.is_copy,
+                    "stamps": self._stamps(directory),
+                }
+                file.append([json.dumps(stored).encode()])
+
+    def _read(self, directory: LogDirectory) -> _Marker:
+        """Reads a marker and compares its stamps with the files. Raises if it is missing, corrupt or from a newer release."""
+        stored = json.loads(self._disk.read_file(directory.file(RUNNING_FILE)))
+        if stored["version"] != VERSION:
+            raise ValueError(f"{RUNNING_FILE} has version {stored['version']}")
+        marker = _Marker(
+            boot_id=stored["boot"],
+            broker_epoch=int(stored["brokerEpoch"]),
+            is_stopped=bool(stored.get("stopped")),
+            stamps=dict(stored["stamps"]) if "stamps" in stored else None,
+        )
+        recorded, found = dict(marker.stamps or {}), self._stamps(directory)
+        if marker.is_stopped or not self._is_same_boot(marker):
+            recorded.pop(BOUNDS_FILE, None)  # A graceful shutdown replaces the file, and a power failure can bring an older one back.
+        differs = any(found.get(name, stamp) != stamp for name, stamp in recorded.items())
+        return attrs.evolve(marker, is_copy=differs or bool(stored.get("copy")))
+
+    def _stamps(self, directory: LogDirectory) -> dict[str, list[int]]:
+        """Returns what identifies each file that exists. The change time counts only for the file that the node never modifies."""
+        stamps = {}
+        for name in (META_PROPERTIES_FILE, RUNNING_FILE, BOUNDS_FILE):
+            if self._disk.exists(directory.file(name)):
+                stamp = self._disk.stamp(directory.file(name))
+                stamps[name] = [stamp.inode, stamp.change_time_ns] if name == META_PROPERTIES_FILE else [stamp.inode]
+        return stamps

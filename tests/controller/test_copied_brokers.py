@@ -1,0 +1,45 @@
+"""A broker that runs on a copy of its files is not elected merely because it was the last leader."""
+
+from __future__ import annotations
+
+import pytest
+
+from raftkafka.base.ids import NO_NODE, NodeId
+from tests.controller.test_unclean_recovery import report
+from tests.controller.world import World
+
+
+@pytest.fixture
+def world() -> World:
+    """A cluster whose brokers are down. Broker 1 was the last leader, and the only one that is still eligible."""
+    world = World(min_insync_replicas=1).join(1, 2)
+    world.create("t", [(1, 2)])
+    world.kill(2)
+    world.kill(1)
+    return world
+
+
+@pytest.mark.parametrize("has_started_before", [False, True])
+def test_copy_of_the_last_leader_makes_the_controller_compare_logs(world: World, has_started_before: bool) -> None:
+    if has_started_before:
+        world.register(1)
+    world.register(1, is_copy=True)
+    report(world, 1, end_offset=10)
+    assert world.partition("t").leader == NO_NODE
+    world.register(2)
+    world.heartbeat(2)
+    report(world, 1, end_offset=10)
+    report(world, 2, end_offset=100)
+    assert world.partition("t").leader == 2
+
+
+def test_copy_with_the_current_broker_epoch_leads_at_once(world: World) -> None:
+    world.register(1, previous_epoch=world.image.brokers[NodeId(1)].broker_epoch, is_copy=True)
+    world.heartbeat(1)
+    assert world.partition("t").leader == 1
+
+
+def test_last_leader_leads_at_once_after_a_power_failure(world: World) -> None:
+    world.register(1)
+    world.heartbeat(1)
+    assert world.partition("t").leader == 1

@@ -1,0 +1,163 @@
+"""A log manager recognizes a copy of its files, on the real file system."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import subprocess
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from raftkafka.base.ids import DirectoryId, NodeId
+from raftkafka.base.scheduler import run_to_completion
+from raftkafka.server.disk import PosixDisk
+from raftkafka.storage.directories.meta_properties import MetaProperties, write_meta_properties
+from raftkafka.storage.log_manager import LogManager
+from raftkafka.storage.producers import AppendOrigin
+from raftkafka.storage.recovery.running_marker import RUNNING_FILE
+from tests.storage.log_world import KEY, SMALL, execute_effects, produced
+
+pytestmark = pytest.mark.slow
+
+CLOCK_TICK_S = 0.02
+"""File times advance in steps, which are shorter than this."""
+
+
+class Node:
+    """A log directory, and the log manager of its latest process. Starting another one amounts to a kill."""
+
+    def __init__(self, root: Path) -> None:
+        self.root, self.data, self.backup = root, root / "data", root / "backup"
+        self.data.mkdir()
+        meta = MetaProperties(cluster_id="c", node_id=NodeId(1), directory_id=DirectoryId(b"d" * 16))
+        write_meta_properties(PosixDisk(str(root)), "data", meta)
+        self.start()
+        self.run(17)
+
+    def start(self) -> LogManager:
+        self.disk: Any = PosixDisk(str(self.root))
+        self.manager = LogManager(disk=self.disk, log_dirs=["data"])
+        self.manager.load(0)
+        execute_effects(self.manager, self.disk, [])
+        return self.manager
+
+    def run(self, broker_epoch: int) -> None:
+        self.manager.registered(broker_epoch)
+        self.append()
+
+    def append(self) -> None:
+        batch = memoryview(bytearray(produced(b"value")))
+        self.manager.create(KEY, "events", SMALL, 0).append_as_leader(batch, leader_epoch=0, wall_ms=0, origin=AppendOrigin.CLIENT)
+
+    def stop(self) -> None:
+        run_to_completion(self.manager.closing(self.manager.broker_epoch))
+        execute_effects(self.manager, self.disk, [])
+
+    def back_up(self) -> None:
+        shutil.copytree(self.data, self.backup)
+        time.sleep(CLOCK_TICK_S)
+
+
+def replace_directory(node: Node) -> None:
+    shutil.rmtree(node.data)
+    shutil.copytree(node.backup, node.data)
+
+
+def overwrite_in_place(node: Node) -> None:
+    shutil.copytree(node.backup, node.data, dirs_exist_ok=True)
+
+
+def unpack_archive(node: Node) -> None:
+    subprocess.run(["tar", "-cf", "backup.tar", "-C", "backup", "."], cwd=node.root, check=True)
+    subprocess.run(["tar", "-xf", "backup.tar", "-C", "data"], cwd=node.root, check=True)
+
+
+def replace_changed_files(node: Node) -> None:
+    """Does what `rsync -a` does: it renames a new file over each one that differs."""
+    for source in sorted(path for path in node.backup.rglob("*") if path.is_file()):
+        target = node.data / source.relative_to(node.backup)
+        if not target.exists() or target.read_bytes() != source.read_bytes():
+            shutil.copy2(source, node.root / "temporary")
+            (node.root / "temporary").replace(target)
+
+
+Restore = Callable[[Node], None]
+each_restore = pytest.mark.parametrize("restore", [replace_directory, overwrite_in_place, unpack_archive, replace_changed_files])
+
+
+@pytest.fixture
+def node(tmp_path: Path) -> Node:
+    return Node(tmp_path)
+
+
+def reboot(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(PosixDisk, "boot_id", "another boot")
+
+
+@each_restore
+@pytest.mark.parametrize("is_stopped_afterwards", [False, True])
+def test_copy_of_a_running_node_is_an_unclean_shutdown(node: Node, restore: Restore, is_stopped_afterwards: bool) -> None:
+    node.back_up()
+    node.append()
+    if is_stopped_afterwards:
+        node.stop()  # Its clean shutdown marker stays, unless the restore deletes files.
+    restore(node)
+    for _ in range(2):
+        manager = node.start()
+        assert (manager.is_copy, manager.previous_broker_epoch) == (True, -1)
+    node.run(23)
+    manager = node.start()
+    assert (manager.is_copy, manager.previous_broker_epoch) == (False, 23)
+
+
+@each_restore
+def test_copy_of_a_stopped_node_lets_the_controller_check_its_broker_epoch(node: Node, restore: Restore) -> None:
+    node.stop()
+    node.back_up()
+    node.start()
+    node.run(23)
+    node.stop()
+    restore(node)
+    assert node.start().previous_broker_epoch == 17
+
+
+def test_copy_is_recognized_after_a_reboot(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    node.back_up()
+    replace_directory(node)
+    reboot(monkeypatch)
+    assert node.start().is_copy
+
+
+def test_copy_that_has_lost_data_stays_a_copy(node: Node) -> None:
+    node.back_up()
+    replace_directory(node)
+    shutil.rmtree(node.data / "events-0")
+    assert node.start().lost
+    assert node.start().is_copy
+
+
+def test_original_is_no_copy_after_kills_a_graceful_shutdown_a_move_or_a_reboot(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert not node.start().is_copy
+    assert not node.start().is_copy
+    node.run(23)
+    node.stop()
+    node.data.rename(node.backup)
+    node.backup.rename(node.data)
+    assert not node.start().is_copy
+    node.run(29)
+    reboot(monkeypatch)
+    assert not node.start().is_copy
+
+
+@pytest.mark.parametrize(("end", "expected"), [("kill", (True, -1)), ("graceful shutdown", (False, 17)), ("power failure", (False, -1))])
+def test_marker_of_release_0_5_0_does_not_prove_that_the_files_are_the_original(node: Node, end: str, expected: object) -> None:
+    if end == "graceful shutdown":
+        node.stop()
+    boot_id = "an earlier boot" if end == "power failure" else node.disk.boot_id
+    (node.data / RUNNING_FILE).write_text(json.dumps({"version": 1, "boot": boot_id, "brokerEpoch": 17}))
+    manager = node.start()
+    assert (manager.is_copy, manager.previous_broker_epoch) == expected

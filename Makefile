@@ -316,8 +316,8 @@ pictures: $(VENV)/.dev ## renew the tutorials' pictures (needs Chromium)
 coverage: $(VENV)/.dev ## measure test coverage
 	@$(PY) -m coverage run -m pytest -m "not java" $(call setting,T) && $(PY) -m coverage report
 
-bench: $(VENV)/.dev ## benchmark raftkafka, and Apache Kafka if Java is found | AGAINST=99e4e3bd (an earlier commit) ROUNDS=3
-	@$(RUN) bench --against $(call setting,AGAINST,99e4e3bd) $(call option,ROUNDS,--rounds)
+bench: $(VENV)/.dev ## benchmark raftkafka, and Apache Kafka if Java is found | AGAINST=82f3e50b (an earlier commit) ROUNDS=3
+	@$(RUN) bench --against $(call setting,AGAINST,82f3e50b) $(call option,ROUNDS,--rounds)
 
 .PHONY: help
 help: ## show this help

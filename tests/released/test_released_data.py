@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
 HERE = Path(__file__).parent
 ARCHIVES = sorted([*HERE.glob("*/stopped.tar.xz"), *HERE.glob("*/killed.tar.xz")])
-DESCRIBE = {"0.1.0": contents.describe, "0.2.0": version2.describe, "0.3.0": version2.describe, "0.4.0": version2.describe}
+DESCRIBE = {"0.1.0": contents.describe, **dict.fromkeys(("0.2.0", "0.3.0", "0.4.0", "0.5.0"), version2.describe)}
 
 
 def unpacked(archive: Path, home: Path) -> RealCluster:

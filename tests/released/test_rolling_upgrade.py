@@ -29,7 +29,7 @@ STEADY = WorkloadSettings(workers=2, steady_records_per_s=300)
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
 REPOSITORY = Path(__file__).parents[2]
-RELEASES = {"0.1.0": "dea369a", "0.2.0": "9f1aef9", "0.3.0": "cf6fc08", "0.4.0": "99e4e3bd"}
+RELEASES = {"0.1.0": "dea369a", "0.2.0": "9f1aef9", "0.3.0": "cf6fc08", "0.4.0": "99e4e3bd", "0.5.0": "82f3e50b"}
 """The commit of each release."""
 
 
@@ -93,7 +93,7 @@ def test_an_upgrade_from_version_1_under_a_producer_and_a_group_loses_nothing(tm
         cluster.close()
 
 
-@pytest.mark.parametrize("release", [pytest.param("0.2.0", marks=pytest.mark.long), pytest.param("0.3.0", marks=pytest.mark.long), "0.4.0"])
+@pytest.mark.parametrize("release", [*(pytest.param(each, marks=pytest.mark.long) for each in ("0.2.0", "0.3.0", "0.4.0")), "0.5.0"])
 def test_an_upgrade_from_version_2_under_transactions_and_all_kinds_of_group_loses_nothing(release: str, tmp_path: Path) -> None:
     """The transactional clients use librdkafka, and thus the original protocol, in which many transactions share a producer epoch."""
     cluster = RealCluster(tmp_path / "home")

@@ -31,6 +31,7 @@ COPIED = (
     ("simulator-plans", "tests/simulation/counterexamples", "*.txt"),
     ("chaos", "tests/applications", "*/*.toml"),
     ("chaos", "examples", "**/chaos*.toml"),
+    ("chaos", "examples", "*/*.jsonl"),
 )
 """The folder in the archive, the folder in the release, and the files to copy."""
 

@@ -1,0 +1,12 @@
+"""The search of what operators do to disks: they remove, shorten, corrupt, copy, restore and move files, on any number of replicas.
+
+Such a case may destroy every copy of a record, so its check is weaker than that of other runs. docs/internals/search.md describes it.
+Only `simulated.py` knows the simulator. `tests/differential` runs the same cases on real processes of raftkafka and of Apache Kafka.
+
+Read in this order:
+- `cases.py` defines a case as a list of steps, and `draw.py` derives one from a seed.
+- `run.py` performs the steps on a `Runtime` (`runtime.py`) and checks the result. `simulated.py` is the simulator's runtime.
+- `operations.py` changes the files, and `recovery.py` follows the manual afterwards.
+- `ledger.py` decides which records must survive, from what `stored_logs.py` reads on the disks. `replicas.py` has the exceptions.
+- `producers.py`, `consumer.py` and `admin.py` are the clients, which send their requests through `wire.py`.
+"""

@@ -1,0 +1,220 @@
+"""A case: the layout of a cluster, and the steps that write data, stop nodes, change their files and start them again.
+
+A case names files by their kind, so it applies to any runtime, and to Apache Kafka too. Each step describes itself in one line.
+"""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Iterable
+
+import attrs
+
+TOPIC = "t"
+TRANSACTION_STATE = "__transaction_state"
+TOPICS = (TOPIC, TRANSACTION_STATE)
+"""Each of these topics has one partition, and both have the same replicas."""
+
+
+class Operation(enum.StrEnum):
+    """What happens to a file. `SHORTEN` and the corruptions change every file of a directory."""
+
+    REMOVE = "remove"
+    SHORTEN = "shorten"
+    SHORTEN_TO_BATCH = "shorten to a batch boundary"
+    FLIP_BIT = "flip a bit in"
+    FLIP_HEADER_BIT = "flip a bit in a header of"
+    ZERO_HEADER = "zero a header of"
+    ZERO_BLOCK = "zero a block of"
+    COPY_BESIDE = "make a .bak copy of"
+    COPY_FROM_PEER = "replace with another replica's"
+    COPY_OVER_FROM_PEER = "overwrite with another replica's"
+    RESTORE = "replace with the backup of"
+    RESTORE_OVER = "overwrite with the backup of"
+    MOVE_AWAY = "move out of the log directory"
+    MOVE_BESIDE = "add .bak to the name of"
+
+
+class Place(enum.StrEnum):
+    """A kind of file or directory."""
+
+    SEGMENT = "a segment"
+    SEGMENT_WITH_INDEXES = "a segment with its indexes"
+    INDEX = "an offset index or a time index"
+    TRANSACTION_INDEX = "a transaction index"
+    PRODUCER_SNAPSHOT = "a producer snapshot"
+    PARTITION_METADATA = "partition.metadata"
+    PARTITION_CHECKPOINT = "a checkpoint"
+    PARTITION = "the directory"
+    NODE_CHECKPOINT = "a file at the top of the log directory"
+    METADATA_FILE = "a file of the metadata log"
+    METADATA_LOG = "the metadata log"
+    NODE = "the whole log directory"
+
+    @property
+    def is_in_partition(self) -> bool:
+        return self not in (Place.NODE_CHECKPOINT, Place.METADATA_FILE, Place.METADATA_LOG, Place.NODE)
+
+
+class Shutdown(enum.StrEnum):
+    GRACEFUL = "shut down"
+    KILL = "kill"
+    POWER_FAILURE = "cut the power of"
+
+
+@attrs.frozen(kw_only=True)
+class Write:
+    """Produces batches with acks=all. A transactional producer, which has a number, begins a transaction if it has none."""
+
+    batch_count: int
+    producer: int | None = None
+
+    def __str__(self) -> str:
+        writer = "without a transaction" if self.producer is None else f"in the transaction of producer {self.producer}"
+        return f"write {self.batch_count} {'batch' if self.batch_count == 1 else 'batches'} {writer}"
+
+
+@attrs.frozen(kw_only=True)
+class EndTransaction:
+    producer: int
+    commits: bool
+
+    def __str__(self) -> str:
+        return f"{'commit' if self.commits else 'abort'} the transaction of producer {self.producer}"
+
+
+@attrs.frozen(kw_only=True)
+class MoveLeader:
+    node_id: int
+
+    def __str__(self) -> str:
+        return f"make node {self.node_id} the leader"
+
+
+@attrs.frozen(kw_only=True)
+class Backup:
+    """Copies the files of every node in alphabetical order, up to this `share` of them. The next `Backup` continues there."""
+
+    share: float = 1.0
+
+    def __str__(self) -> str:
+        return "back up all nodes" if self.share == 1 else f"begin a backup of all nodes, and copy {self.share:.0%} of their files"
+
+
+@attrs.frozen(kw_only=True)
+class Stop:
+    """Stops nodes at the same time."""
+
+    node_ids: tuple[int, ...]
+    shutdown: Shutdown
+
+    def __str__(self) -> str:
+        return f"{self.shutdown} {_nodes(self.node_ids)}"
+
+
+@attrs.frozen(kw_only=True)
+class Start:
+    node_ids: tuple[int, ...]
+
+    def __str__(self) -> str:
+        return f"start {_nodes(self.node_ids)}"
+
+
+@attrs.frozen(kw_only=True)
+class Wait:
+    duration_ms: int
+
+    def __str__(self) -> str:
+        return f"wait {self.duration_ms} ms"
+
+
+@attrs.frozen
+class WaitUntilHealthy:
+    def __str__(self) -> str:
+        return "wait until the running replicas are the ISR"
+
+
+@attrs.frozen(kw_only=True)
+class Damage:
+    """One operation on one node. `which` selects among the files of a kind, from the oldest (0) to the newest, and `where` in a file."""
+
+    node_id: int
+    operation: Operation
+    place: Place
+    topic: str = TOPIC
+    which: float = 0.0
+    where: float = 0.0
+    peer_id: int | None = None
+    """The node from which the operation copies."""
+
+    def __str__(self) -> str:
+        partition = f" of {self.topic}-0" if self.place.is_in_partition else ""
+        peer = "" if self.peer_id is None else f", from node {self.peer_id}"
+        return f"on node {self.node_id}, {self.operation} {self.place}{partition}{peer}"
+
+
+@attrs.frozen
+class Read:
+    """Lets a consumer read what it can, so that the leader notices the damage."""
+
+    def __str__(self) -> str:
+        return "let a consumer try to read the partition"
+
+
+@attrs.frozen
+class Undo:
+    """Puts back what each `Damage` has changed."""
+
+    def __str__(self) -> str:
+        return "undo the damage"
+
+
+Step = Write | EndTransaction | MoveLeader | Backup | Stop | Start | Wait | WaitUntilHealthy | Damage | Read | Undo
+
+
+@attrs.frozen(kw_only=True)
+class Case:
+    """The operator recovers the cluster after the `steps`, and the producers then continue with the `later_steps`."""
+
+    seed: int
+    node_count: int
+    replicas: tuple[int, ...]
+    min_isr: int
+    steps: tuple[Step, ...]
+    later_steps: tuple[Step, ...] = ()
+    transaction_versions: tuple[int, ...] = (1, 2)
+    """The version of the transaction protocol of each transactional producer."""
+    segment_bytes: int = 1024
+    fetch_bytes: int = 1 << 20
+    checkpoint_interval_ms: int = 60_000
+
+    @property
+    def node_ids(self) -> tuple[int, ...]:
+        return tuple(range(1, self.node_count + 1))
+
+    @property
+    def has_power_failure(self) -> bool:
+        return any(isinstance(step, Stop) and step.shutdown is Shutdown.POWER_FAILURE for step in self.steps)
+
+    @property
+    def broker_configs(self) -> dict[str, str]:
+        """The configs of every node. The leaders stay where the steps put them."""
+        return {
+            "auto.leader.rebalance.enable": "false",
+            "auto.create.topics.enable": "false",
+            "log.cleaner.enable": "false",
+            "transaction.state.log.num.partitions": "1",
+            "log.flush.offset.checkpoint.interval.ms": str(self.checkpoint_interval_ms),
+            "replica.high.watermark.checkpoint.interval.ms": str(min(self.checkpoint_interval_ms, 5_000)),
+        }
+
+    def __str__(self) -> str:
+        return (
+            f"{_nodes(self.node_ids)}, replicas on {_nodes(self.replicas)}, min.insync.replicas={self.min_isr}, "
+            f"transaction protocol versions {' and '.join(map(str, self.transaction_versions))}"
+        )
+
+
+def _nodes(node_ids: Iterable[int]) -> str:
+    names = list(map(str, node_ids))
+    return f"{'node' if len(names) == 1 else 'nodes'} {', '.join(names)}"

@@ -1,0 +1,274 @@
+"""Derives a case from a seed, by four choices: an operation, the replicas that it hits, how the nodes stop, and the order of their starts.
+
+Invariant: every write before the damage can be acknowledged, because enough replicas and a majority of the controllers are running.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Mapping, Sequence
+from typing import TypeVar
+
+import attrs
+
+from raftkafka.simulation.disk_cases.cases import (
+    TOPIC,
+    TRANSACTION_STATE,
+    Backup,
+    Case,
+    Damage,
+    EndTransaction,
+    MoveLeader,
+    Operation,
+    Place,
+    Read,
+    Shutdown,
+    Start,
+    Step,
+    Stop,
+    Undo,
+    Wait,
+    WaitUntilHealthy,
+    Write,
+)
+
+T = TypeVar("T")
+
+PRODUCERS = (0, 1)
+OPERATIONS: Mapping[Operation, int] = {
+    Operation.REMOVE: 20,
+    Operation.SHORTEN: 8,
+    Operation.SHORTEN_TO_BATCH: 6,
+    Operation.FLIP_BIT: 12,
+    Operation.FLIP_HEADER_BIT: 4,
+    Operation.ZERO_HEADER: 3,
+    Operation.ZERO_BLOCK: 4,
+    Operation.COPY_BESIDE: 2,
+    Operation.COPY_FROM_PEER: 6,
+    Operation.COPY_OVER_FROM_PEER: 4,
+    Operation.RESTORE: 16,
+    Operation.RESTORE_OVER: 5,
+    Operation.MOVE_AWAY: 7,
+    Operation.MOVE_BESIDE: 3,
+}
+_FILES: Mapping[Place, int] = {
+    Place.SEGMENT: 24,
+    Place.SEGMENT_WITH_INDEXES: 6,
+    Place.INDEX: 3,
+    Place.TRANSACTION_INDEX: 4,
+    Place.PRODUCER_SNAPSHOT: 3,
+    Place.PARTITION_METADATA: 3,
+    Place.PARTITION_CHECKPOINT: 3,
+    Place.NODE_CHECKPOINT: 8,
+    Place.METADATA_FILE: 5,
+}
+PLACES_TO_EDIT: Mapping[Place, int] = {**_FILES, Place.SEGMENT: 45, Place.PARTITION: 3, Place.METADATA_LOG: 1, Place.NODE: 1}
+PLACES_TO_REMOVE: Mapping[Place, int] = {
+    **_FILES,
+    Place.SEGMENT_WITH_INDEXES: 20,
+    Place.PARTITION: 10,
+    Place.METADATA_LOG: 3,
+    Place.NODE: 5,
+}
+PLACES_TO_COPY: Mapping[Place, int] = {**_FILES, Place.SEGMENT: 10, Place.PARTITION: 25, Place.METADATA_LOG: 6, Place.NODE: 45}
+SHUTDOWNS: Mapping[Shutdown, int] = {Shutdown.GRACEFUL: 4, Shutdown.KILL: 4, Shutdown.POWER_FAILURE: 2}
+START_GAPS_MS = (0, 0, 300, 2_000, 6_000)
+"""The longest gap exceeds a broker's session, so the controller has to decide without the nodes that start later."""
+
+_FROM_PEER = (Operation.COPY_FROM_PEER, Operation.COPY_OVER_FROM_PEER)
+_FROM_BACKUP = (Operation.RESTORE, Operation.RESTORE_OVER)
+_REMOVALS = (Operation.REMOVE, Operation.MOVE_AWAY, Operation.MOVE_BESIDE, Operation.COPY_BESIDE)
+
+
+def draw_case(seed: int) -> Case:
+    """Returns the case of a seed."""
+    rng = random.Random(f"{seed}/disk-case")
+    layout = _layout(seed, rng)
+    damages = _damages(layout, rng)
+    steps = _history(layout, rng, has_backup=any(damage.operation in _FROM_BACKUP for damage in damages))
+    stale = _stale_replicas(layout, rng)
+    for count, node_id in enumerate(stale, start=1):
+        steps += [Stop(node_ids=(node_id,), shutdown=_weighted(SHUTDOWNS, rng)), WaitUntilHealthy()]
+        if len(layout.replicas) - count >= layout.min_isr:
+            steps += _writes(rng)
+    stopped = [node_id for node_id in _nodes_to_stop(layout, damages, rng) if node_id not in stale]
+    steps += [*_stops(stopped, rng), *damages, *_starts([*stale, *stopped], rng)]
+    if rng.random() < 0.2:
+        steps += _undoing(damages, rng)
+    return attrs.evolve(layout, steps=tuple(steps), later_steps=_later_steps(rng))
+
+
+def _layout(seed: int, rng: random.Random) -> Case:
+    replication_factor = rng.choice((1, 2, 2, 3, 3))
+    node_count = rng.choice((1, 1, 3)) if replication_factor == 1 else _weighted({3: 9, 5: 1}, rng)
+    return Case(
+        seed=seed,
+        node_count=node_count,
+        replicas=tuple(rng.sample(range(1, node_count + 1), replication_factor)),
+        min_isr=rng.randint(1, min(2, replication_factor)),
+        steps=(),
+        transaction_versions=tuple(rng.choice((1, 2)) for _ in PRODUCERS),
+        segment_bytes=rng.choice((1024, 1024, 2048)),
+        fetch_bytes=rng.choice((600, 1 << 20, 1 << 20)),
+        checkpoint_interval_ms=rng.choice((200, 60_000)),
+    )
+
+
+# The data
+
+
+def _history(layout: Case, rng: random.Random, *, has_backup: bool) -> list[Step]:
+    """Returns writes in three leader epochs or more. They include a committed and an aborted transaction, and leave one open."""
+    first, second = rng.sample(PRODUCERS, 2)
+    parts = [
+        [*_transaction(first, rng, commits=False), *_writes(rng)],
+        [*_transaction(rng.choice(PRODUCERS), rng, commits=True), *_writes(rng)],
+        _writes(rng),
+    ]
+    rng.shuffle(parts)
+    leader = layout.replicas[0]
+    steps: list[Step] = list(parts[0])
+    backup_before = rng.choice(parts[1:]) if has_backup else None
+    for part in parts[1:]:
+        followers = [node_id for node_id in layout.replicas if node_id != leader]
+        if followers:
+            leader = rng.choice(followers)
+            steps.append(MoveLeader(node_id=leader))
+        if not followers or rng.random() < 0.15:
+            steps += _restart((rng.choice(layout.replicas),))
+        if part is backup_before:
+            steps += _backup(layout, rng)
+        steps += part
+    return [*steps, Write(batch_count=1, producer=second), Wait(duration_ms=rng.choice((0, 700)))]
+
+
+def _transaction(producer: int, rng: random.Random, *, commits: bool) -> list[Step]:
+    return [
+        Write(batch_count=rng.randint(1, 2), producer=producer),
+        Write(batch_count=rng.randint(1, 2)),
+        EndTransaction(producer=producer, commits=commits),
+    ]
+
+
+def _writes(rng: random.Random) -> list[Step]:
+    steps: list[Step] = [Write(batch_count=rng.randint(1, 3))]
+    for _ in range(rng.randint(1, 2)):
+        producer = rng.choice(PRODUCERS)
+        steps.append(Write(batch_count=rng.randint(1, 2), producer=producer))
+        if rng.random() < 0.6:
+            steps.append(EndTransaction(producer=producer, commits=rng.random() < 0.5))
+    return steps
+
+
+def _restart(node_ids: tuple[int, ...], *meanwhile: Step) -> list[Step]:
+    return [Stop(node_ids=node_ids, shutdown=Shutdown.GRACEFUL), *meanwhile, Start(node_ids=node_ids), WaitUntilHealthy()]
+
+
+def _backup(layout: Case, rng: random.Random) -> list[Step]:
+    """Returns a backup of stopped nodes, a snapshot of running ones, or a slow copy during which the data and the metadata change."""
+    kind = rng.choice(("stopped", "snapshot", "slow"))
+    if kind == "stopped":
+        return _restart(layout.node_ids, Backup())
+    if kind == "snapshot":
+        return [Backup()]
+    moves = [MoveLeader(node_id=node_id) for node_id in layout.replicas[:2]]
+    return [Backup(share=round(rng.uniform(0.1, 0.9), 2)), *moves, *_writes(rng), Backup()]
+
+
+def _later_steps(rng: random.Random) -> tuple[Step, ...]:
+    """Each producer continues its open transaction, if it has one, and then runs more. At least one of them commits."""
+    steps: list[Step] = []
+    for producer in rng.sample(PRODUCERS, len(PRODUCERS)):
+        for commits in rng.choice(((True, False), (False, True), (True,))):
+            steps += [Write(batch_count=1, producer=producer), EndTransaction(producer=producer, commits=commits)]
+    return (*steps, Write(batch_count=2))
+
+
+# The operation, and the replicas that it hits
+
+
+def _damages(layout: Case, rng: random.Random) -> list[Damage]:
+    hit = rng.sample(layout.replicas, rng.randint(1, len(layout.replicas)))
+    first = _damage(hit[0], layout, rng)
+    if not first.place.is_in_partition and len(hit) == len(layout.replicas) and rng.random() < 0.5:
+        hit += [node_id for node_id in layout.node_ids if node_id not in hit]
+    damages = [first]
+    likeness = rng.choice(("same", "same", "other position", "other operation"))
+    for node_id in hit[1:]:
+        if likeness == "other operation" or node_id == first.peer_id:
+            damages.append(_damage(node_id, layout, rng))
+        elif likeness == "other position":
+            damages.append(attrs.evolve(first, node_id=node_id, which=_which(rng), where=rng.random()))
+        else:
+            damages.append(attrs.evolve(first, node_id=node_id))
+    if rng.random() < 0.15:
+        damages.append(_damage(rng.choice(hit), layout, rng))
+    return damages
+
+
+def _damage(node_id: int, layout: Case, rng: random.Random) -> Damage:
+    peers = [each for each in layout.replicas if each != node_id]
+    operation = _weighted({each: weight for each, weight in OPERATIONS.items() if peers or each not in _FROM_PEER}, rng)
+    is_copy = operation in (*_FROM_PEER, *_FROM_BACKUP)
+    return Damage(
+        node_id=node_id,
+        operation=operation,
+        place=_weighted(PLACES_TO_COPY if is_copy else PLACES_TO_REMOVE if operation in _REMOVALS else PLACES_TO_EDIT, rng),
+        topic=TRANSACTION_STATE if rng.random() < 0.1 else TOPIC,
+        which=_which(rng),
+        where=rng.random(),
+        peer_id=rng.choice(peers) if operation in _FROM_PEER else None,
+    )
+
+
+def _which(rng: random.Random) -> float:
+    """Prefers the oldest file, which an operator deletes to free the disk, and the newest one."""
+    return rng.choice((0.0, 0.999, rng.random(), rng.random(), rng.random()))
+
+
+# How the nodes stop, and the order of their starts
+
+
+def _stale_replicas(layout: Case, rng: random.Random) -> list[int]:
+    """Returns the replicas that stop early."""
+    most = min(len(layout.replicas) - 1, layout.node_count // 2)
+    return rng.sample(layout.replicas, rng.randint(1, most)) if most and rng.random() < 0.4 else []
+
+
+def _nodes_to_stop(layout: Case, damages: Sequence[Damage], rng: random.Random) -> list[int]:
+    hit = sorted({damage.node_id for damage in damages})
+    some = [node_id for node_id in layout.node_ids if rng.random() < 0.4]
+    return list(_weighted({layout.node_ids: 5, layout.replicas: 1}, rng) if rng.random() < 0.6 else rng.choice((hit, hit, some, [])))
+
+
+def _stops(node_ids: Sequence[int], rng: random.Random) -> list[Step]:
+    if not node_ids:
+        return []
+    if rng.random() < 0.5:
+        return [Stop(node_ids=tuple(node_ids), shutdown=_weighted(SHUTDOWNS, rng))]
+    steps: list[Step] = []
+    for node_id in rng.sample(node_ids, len(node_ids)):
+        steps += [Stop(node_ids=(node_id,), shutdown=_weighted(SHUTDOWNS, rng)), *_gap(rng.choice((0, 0, 300, 4_000)))]
+    return steps
+
+
+def _starts(node_ids: Sequence[int], rng: random.Random) -> list[Step]:
+    steps: list[Step] = []
+    for node_id in rng.sample(node_ids, len(node_ids)):
+        steps += [*_gap(rng.choice(START_GAPS_MS) if steps else 0), Start(node_ids=(node_id,))]
+    return steps
+
+
+def _undoing(damages: Sequence[Damage], rng: random.Random) -> list[Step]:
+    """Returns the steps of an operator who regrets the damage, after the nodes have had time to notice it."""
+    hit = sorted({damage.node_id for damage in damages})
+    stop = Stop(node_ids=tuple(hit), shutdown=rng.choice((Shutdown.GRACEFUL, Shutdown.KILL)))
+    return [Wait(duration_ms=rng.choice((1_000, 6_000))), Read(), stop, Undo(), *_starts(hit, rng)]
+
+
+def _gap(duration_ms: int) -> list[Step]:
+    return [Wait(duration_ms=duration_ms)] if duration_ms else []
+
+
+def _weighted(weights: Mapping[T, int], rng: random.Random) -> T:
+    return rng.choices(list(weights), list(weights.values()))[0]

@@ -1,0 +1,181 @@
+"""Records what the producers have written, decides what must survive the damage, and checks what the consumers receive.
+
+Invariants
+- A batch stops being `expected` only if the operator or a power failure has destroyed its last readable copy, or through `forgive`.
+  Whatever a broker does to its files releases nothing.
+- A transaction's outcome must hold as long as some replica proves it, by its marker or by an entry of a transaction index.
+"""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Callable, Iterable, Mapping
+
+import attrs
+
+from raftkafka.simulation.disk_cases.stored_logs import Batch, BatchId, StoredLog
+from raftkafka.simulation.world import Violation
+
+Logs = Mapping[int, StoredLog]
+"""The replicas of a partition, by node id."""
+
+
+class Outcome(enum.Enum):
+    OPEN = enum.auto()
+    COMMITTED = enum.auto()
+    ABORTED = enum.auto()
+    """The producer has aborted the transaction, or has given it up without a request to commit it."""
+    UNKNOWN = enum.auto()
+
+
+@attrs.define(eq=False, kw_only=True)
+class Transaction:
+    transactional_id: str
+    producer_id: int
+    outcome: Outcome = Outcome.OPEN
+    last_offset: int | None = None
+    """The base offset of its last acknowledged batch."""
+    marker: Batch | None = None
+    has_lost_outcome: bool = False
+    """Whether nothing on the disks proves its outcome any more. No broker can then know it."""
+
+
+@attrs.frozen(kw_only=True)
+class _Written:
+    number: int
+    transaction: Transaction | None
+
+
+class Ledger:
+    """All batches and transactions of a case."""
+
+    def __init__(self) -> None:
+        self.expected: set[BatchId] = set()
+        """The acknowledged batches that a consumer must receive."""
+        self.transactions: list[Transaction] = []
+        self._written: dict[int, _Written] = {}
+        """Every batch that was sent, by its checksum."""
+        self._acknowledged: set[BatchId] = set()
+        self._acknowledged_before_damage: set[BatchId] = set()
+
+    # What the producers do
+
+    def begin(self, transactional_id: str, producer_id: int) -> Transaction:
+        self.transactions.append(Transaction(transactional_id=transactional_id, producer_id=producer_id))
+        return self.transactions[-1]
+
+    def sent(self, batch: Batch, transaction: Transaction | None) -> None:
+        self._written[batch.crc] = _Written(number=len(self._written), transaction=transaction)
+
+    def acknowledged(self, batch_id: BatchId) -> None:
+        base_offset, crc = batch_id
+        self._acknowledged.add(batch_id)
+        self.expected.add(batch_id)
+        if (transaction := self._written[crc].transaction) is not None:
+            transaction.last_offset = base_offset
+
+    # What happens to the disks
+
+    def damaged(self, *, before: Logs, after: Logs) -> None:
+        """Takes note of a change that no broker has made. It can also bring batches back."""
+        self.expected -= readable_ids(before) - readable_ids(after)
+        self.expected |= readable_ids(after) & self._acknowledged
+        self._acknowledged_before_damage = set(self._acknowledged)
+        self._find_markers(before)
+        for transaction in self.transactions:
+            if _is_proved(transaction, before) or _is_proved(transaction, after):
+                transaction.has_lost_outcome = not _is_proved(transaction, after)
+
+    def _find_markers(self, logs: Logs) -> None:
+        """Finds the marker of each transaction that has ended. It is the producer's first marker after the transaction's last batch."""
+        markers = sorted((each for log in logs.values() for each in log.batches if each.commits is not None), key=lambda each: each.id)
+        for transaction in self.transactions:
+            if transaction.marker is None and transaction.outcome is not Outcome.OPEN and (offset := transaction.last_offset) is not None:
+                own = (each for each in markers if each.producer_id == transaction.producer_id and each.base_offset > offset)
+                transaction.marker = next(own, None)
+
+    def forgive(self, is_lost: Callable[[BatchId], bool]) -> None:
+        """Stops expecting some batches, and the outcomes of the transactions whose markers are among them."""
+        self.expected = {each for each in self.expected if not is_lost(each)}
+        for transaction in self.transactions:
+            if transaction.marker is not None and is_lost(transaction.marker.id):
+                transaction.has_lost_outcome = True
+
+    def keep_only(self, logs: Logs) -> None:
+        """Stops expecting the new batches that a running node has written to a file that was removed or moved under it."""
+        stored = readable_ids(logs)
+        self.expected -= self._acknowledged - self._acknowledged_before_damage - stored
+        self._find_markers(logs)
+        for transaction in self.transactions:
+            if transaction.marker is None and transaction.outcome is not Outcome.OPEN:
+                transaction.has_lost_outcome = True
+
+    def forget_open_transactions(self) -> None:
+        """Stops checking the open transactions. A coordinator that has lost state may end one with the marker of an earlier one."""
+        for transaction in self.transactions:
+            if transaction.outcome is Outcome.OPEN:
+                transaction.has_lost_outcome = True
+
+    def aborted_by_operator(self, *, producer_id: int, first_offset: int) -> None:
+        """Stops expecting the commits of a producer from an offset on, because the operator's abort covers them."""
+        for transaction in self.transactions:
+            is_covered = transaction.producer_id == producer_id and (transaction.last_offset or 0) >= first_offset
+            if is_covered and transaction.outcome is Outcome.COMMITTED:
+                transaction.outcome = Outcome.UNKNOWN
+
+    # What the consumers receive
+
+    def numbers_of(self, batches: Iterable[Batch]) -> set[int]:
+        """Returns the position of each acknowledged batch in the order of the writes, which is the same in every runtime."""
+        return {self._written[batch.crc].number for batch in batches if batch.id in self._acknowledged}
+
+    def transactions_at(self, base_offset: int) -> list[Transaction]:
+        """Returns the transactions that have had a batch acknowledged at an offset. An offset is reused if the end of a log is lost."""
+        found = (self._written[crc].transaction for offset, crc in sorted(self._acknowledged) if offset == base_offset)
+        return [transaction for transaction in found if transaction is not None]
+
+    def missing(self, received: Iterable[Batch]) -> set[BatchId]:
+        return self.expected - {batch.id for batch in received}
+
+    def require_all(self, received: Iterable[Batch], when: str) -> None:
+        """Checks what a `read_uncommitted` consumer has received."""
+        if missing := self.missing(received):
+            text = f"{when}, a consumer does not receive the acknowledged batches at {offsets_of(missing)}, which were readable on a disk"
+            raise Violation(text, invariant="no readable record disappears")
+
+    def require_none_aborted(self, received: Iterable[Batch], when: str) -> None:
+        """Checks what a `read_committed` consumer has received."""
+        if aborted := [batch.id for batch in received if self._has_outcome(batch.crc, Outcome.ABORTED, Outcome.OPEN)]:
+            text = f"{when}, a read_committed consumer receives the batches at {offsets_of(aborted)}, which no producer has committed"
+            raise Violation(text, invariant="no aborted record appears")
+
+    def require_all_committed(self, received: Iterable[Batch], when: str) -> None:
+        """Checks what a `read_committed` consumer has received after all transactions have ended."""
+        missing = [
+            (base_offset, crc)
+            for base_offset, crc in self.missing(received)
+            if self._written[crc].transaction is None or self._has_outcome(crc, Outcome.COMMITTED)
+        ]
+        if missing:
+            text = f"{when}, a read_committed consumer does not receive the committed batches at {offsets_of(missing)}"
+            raise Violation(text, invariant="a committed record stays committed")
+
+    def _has_outcome(self, crc: int, *outcomes: Outcome) -> bool:
+        transaction = self._written[crc].transaction if crc in self._written else None
+        return transaction is not None and transaction.outcome in outcomes and not transaction.has_lost_outcome
+
+
+def readable_ids(logs: Logs) -> set[BatchId]:
+    return {batch.id for log in logs.values() for batch in log.batches}
+
+
+def offsets_of(batch_ids: Iterable[BatchId]) -> str:
+    offsets = sorted(base_offset for base_offset, _ in batch_ids)
+    return f"{'offset' if len(offsets) == 1 else 'offsets'} {', '.join(map(str, offsets))}"
+
+
+def _is_proved(transaction: Transaction, logs: Logs) -> bool:
+    marker = transaction.marker
+    return marker is not None and any(
+        marker.id in log.ids or (marker.producer_id, marker.base_offset) in log.aborted for log in logs.values()
+    )

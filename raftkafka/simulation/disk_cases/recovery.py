@@ -1,0 +1,132 @@
+"""The operator, who recovers the cluster after the damage by doing only what `make cluster-status` and docs/operate/storage.md advise.
+
+Each remedy is allowed only for the damage that justifies it. A cluster that needs more fails the check.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from raftkafka.simulation.disk_cases.admin import UNCLEAN, Admin
+from raftkafka.simulation.disk_cases.cases import TOPICS, Case, Shutdown
+from raftkafka.simulation.disk_cases.operations import Change, Disks
+from raftkafka.simulation.disk_cases.runtime import LOG_DIR, META_PROPERTIES, METADATA_LOG, wait_until
+from raftkafka.simulation.disk_cases.wire import Wire, partitions_in
+from raftkafka.simulation.world import Violation
+
+INVARIANT = "the advised recovery works"
+MAX_REMEDIES = 6
+QUORUM_CHECKPOINT = f"{LOG_DIR}/quorum-checkpoint"
+
+
+class Operator:
+    """Recovers one cluster. `say` receives each action."""
+
+    def __init__(self, case: Case, wire: Wire, admin: Admin, disks: Disks, *, say: Callable[[str], None]) -> None:
+        self._case = case
+        self._wire = wire
+        self._runtime = wire.runtime
+        self._admin = admin
+        self._disks = disks
+        self._say = say
+        self._identities: dict[int, bytes] = {}
+        self._restarted: set[int] = set()
+
+    def note_identities(self) -> None:
+        """Keeps a copy of each node's `meta.properties`."""
+        self._identities = {node_id: self._runtime.files(node_id).read(META_PROPERTIES) for node_id in self._case.node_ids}
+
+    def bring_up(self) -> list[str]:
+        """Makes the cluster healthy without giving up a record. Returns the topics that wait for an unclean election instead."""
+        for _ in range(MAX_REMEDIES):
+            wait_until(self._runtime, lambda: self._exited() or not self._admin.problem())
+            if not self._exited() and not self._admin.problem():
+                return []
+            if self._start_exited_nodes() or self._restart_offline_replicas():
+                continue
+            if leaderless := self._leaderless_topics():
+                return leaderless
+            if not self._restore_metadata():
+                break
+        exits = [f"node {node_id} has exited: {self._runtime.exit_reason(node_id)}" for node_id in self._exited()]
+        raise Violation("; ".join(exits) or f"the cluster does not recover: {self._admin.problem()}", invariant=INVARIANT)
+
+    def elect_unclean(self, topic: str) -> int:
+        """Consents to the loss of records, and returns the elected leader."""
+        self._say(f"elect an unclean leader for {topic}-0")
+        self._admin.elect(UNCLEAN, topic)
+        wait_until(self._runtime, lambda: self._wire.find_leader(topic))
+        leader = self._wire.find_leader(topic)
+        if leader is None:
+            raise Violation(f"{topic}-0 has no leader after an unclean election", invariant=INVARIANT)
+        return leader
+
+    def restart(self, node_id: int) -> None:
+        self._say(f"restart node {node_id}")
+        self._runtime.stop([node_id], Shutdown.GRACEFUL)
+        self._runtime.start([node_id])
+
+    def _exited(self) -> list[int]:
+        return [node_id for node_id in self._case.node_ids if not self._runtime.is_running(node_id)]
+
+    def _start_exited_nodes(self) -> bool:
+        """Starts each node that is down. If that has not helped before, the node needs its identity or its metadata log back."""
+        exited = self._exited()
+        for node_id in exited:
+            if node_id in self._restarted and not (self._restore_identity(node_id) or self._restore_metadata()):
+                return False
+        for node_id in self._exited():
+            self._say(f"start node {node_id}, which has exited")
+            self._restarted.add(node_id)
+            self._runtime.start([node_id])
+        return bool(exited)
+
+    def _restart_offline_replicas(self) -> bool:
+        node_ids = [node_id for node_id in self._admin.offline_replicas() if node_id not in self._restarted]
+        for node_id in node_ids:
+            self._restarted.add(node_id)
+            self.restart(node_id)
+        return bool(node_ids)
+
+    def _leaderless_topics(self) -> list[str]:
+        """Returns the topics without a leader, provided that every broker is running and registered."""
+        responses = [self._wire.metadata(node_id) for node_id in self._case.node_ids]
+        if not all(response is not None and len(response.brokers) == self._case.node_count for response in responses):
+            return []
+        partitions = partitions_in(responses[0])
+        return [topic for topic in TOPICS if topic in partitions and partitions[topic].leader_id < 0]
+
+    def _restore_identity(self, node_id: int) -> bool:
+        """Writes `meta.properties` again if it was damaged. Apache Kafka does not start without it either."""
+        files = self._runtime.files(node_id)
+        is_intact = bool(files.below(META_PROPERTIES)) and files.read(META_PROPERTIES) == self._identities[node_id]
+        if is_intact or not any(change.node_id == node_id and change.path in (META_PROPERTIES, LOG_DIR) for change in self._disks.changes):
+            return False
+        self._say(f"restore {META_PROPERTIES} on node {node_id}")
+        files.write(META_PROPERTIES, self._identities[node_id])
+        return True
+
+    def _restore_metadata(self) -> bool:
+        """Restores the metadata logs from a backup, if the voters that still have an intact one are no majority."""
+        changes = [change for change in self._disks.changes if _destroys_metadata(change)]
+        node_ids = sorted({change.node_id for change in changes})
+        if self._case.node_count - len(node_ids) > self._case.node_count // 2:
+            return False
+        self._say(f"stop all nodes, restore the metadata log of the nodes {node_ids} as it was before the damage, and start all nodes")
+        self._runtime.stop(self._case.node_ids, Shutdown.KILL)
+        for change in reversed(changes):
+            self._disks.changes.remove(change)
+            files = self._runtime.files(change.node_id)
+            files.remove(METADATA_LOG)
+            files.remove(QUORUM_CHECKPOINT)
+            for path, data in change.former_metadata.items():
+                files.write(path, data)
+            files.write(META_PROPERTIES, self._identities[change.node_id])
+        self._restarted.clear()
+        self._runtime.start(self._case.node_ids)
+        return True
+
+
+def _destroys_metadata(change: Change) -> bool:
+    """Returns whether a change may leave a node without a usable metadata log. A backup of the whole node is usable."""
+    return not change.is_whole_backup and (change.path in (LOG_DIR, QUORUM_CHECKPOINT) or f"{change.path}/".startswith(f"{METADATA_LOG}/"))

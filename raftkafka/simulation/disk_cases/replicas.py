@@ -1,0 +1,103 @@
+"""Follows what the replicas have on their disks and how they were stopped, to tell which losses a cluster cannot avoid.
+
+A power failure has two consequences that are the same in Apache Kafka, and that the check therefore accepts:
+- A replica truncates the data that was not fsynced at the first offset that it cannot read.
+- If the last leader has lost such data and no other replica is eligible, it is elected without a comparison of the logs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+
+from raftkafka.simulation.disk_cases.cases import TOPIC, TOPICS, Case
+from raftkafka.simulation.disk_cases.ledger import Logs, readable_ids
+from raftkafka.simulation.disk_cases.runtime import Runtime
+from raftkafka.simulation.disk_cases.stored_logs import BatchId, StoredLog, read_log, recovery_point
+
+
+class Replicas:
+    """The replicas of both topics of a case."""
+
+    def __init__(self, case: Case, runtime: Runtime) -> None:
+        self.topic_ids: Mapping[str, bytes] = {}
+        self._node_ids = case.replicas
+        self._runtime = runtime
+        self._stop_order: dict[int, int] = {}
+        """The number of the step at which each stopped node was stopped."""
+        self._stop_count = 0
+        self._stale: set[int] = set()
+        self._damaged: set[int] = set()
+        self._recovery_points: dict[int, dict[str, int]] = {}
+        """The end of the fsynced data by topic, for each node that is down after a power failure."""
+        self._ever_stored: dict[str, set[BatchId]] = {topic: set() for topic in TOPICS}
+        self._left: dict[str, dict[int, set[BatchId]]] = {topic: {} for topic in TOPICS}
+        """The batches of each replica after the last change to the disks."""
+        self._power_loss_offsets: dict[str, int] = {}
+
+    def read(self, topic: str) -> Logs:
+        """Returns what is readable on each replica, without what it must truncate after a power failure."""
+        return {node_id: self._read(node_id, topic) for node_id in self._node_ids}
+
+    def note_write(self) -> None:
+        self._stale.update(self._stop_order)
+
+    def note_stop(self, node_ids: Collection[int]) -> None:
+        self._stop_count += 1
+        self._stop_order |= {node_id: self._stop_count for node_id in node_ids if node_id not in self._stop_order}
+
+    def note_start(self, node_ids: Collection[int]) -> None:
+        for node_id in node_ids:
+            self._stop_order.pop(node_id, None)
+            self._recovery_points.pop(node_id, None)
+            self._stale.discard(node_id)
+
+    def note_power_failure(self, node_ids: Collection[int]) -> None:
+        for node_id in set(node_ids).intersection(self._node_ids):
+            self._recovery_points[node_id] = {topic: recovery_point(self._runtime.files(node_id), topic) for topic in TOPICS}
+
+    def note_damage(self, node_id: int) -> None:
+        self._damaged.add(node_id)
+        points = self._recovery_points.get(node_id, {})
+        for topic in points:
+            points[topic] = min(points[topic], recovery_point(self._runtime.files(node_id), topic))
+
+    def note_change(self, *, before: Mapping[str, Logs], after: Mapping[str, Logs]) -> None:
+        """Takes note of a change to the disks, given the logs by topic."""
+        for topic in TOPICS:
+            self._ever_stored[topic] |= readable_ids(before[topic])
+            self._left[topic] = {node_id: log.ids for node_id, log in after[topic].items()}
+            if unprotected := list(filter(self._may_lead_without_comparison, self._recovery_points)):
+                self._power_loss_offsets[topic] = min(self._truncation_offset(node_id, topic) for node_id in unprotected)
+            elif self._recovery_points:
+                self._power_loss_offsets.pop(topic, None)
+
+    def power_loss_offset(self, topic: str = TOPIC) -> int | None:
+        """Returns the offset from which a power failure may have lost records although another replica has them, if there is one."""
+        return self._power_loss_offsets.get(topic)
+
+    def complete_replica(self, topic: str) -> int | None:
+        """Returns a node that the damage has left with every batch of a topic, if there is one."""
+        return next((node_id for node_id, left in self._left[topic].items() if left >= self._ever_stored[topic]), None)
+
+    def may_have_lost_records(self, topic: str) -> bool:
+        """Returns whether no replica has some batch any more, or a power failure may have lost it."""
+        is_destroyed = not self._ever_stored[topic] <= set().union(*self._left[topic].values())
+        offset = self.power_loss_offset(topic)
+        return is_destroyed or (offset is not None and any(base_offset >= offset for base_offset, _ in self._ever_stored[topic]))
+
+    def _read(self, node_id: int, topic: str) -> StoredLog:
+        log = read_log(self._runtime.files(node_id), topic, self.topic_ids[topic])
+        return log.before(self._truncation_offset(node_id, topic)) if node_id in self._recovery_points else log
+
+    def _truncation_offset(self, node_id: int, topic: str) -> int:
+        log = read_log(self._runtime.files(node_id), topic, self.topic_ids[topic])
+        return log.first_gap(self._recovery_points[node_id][topic])
+
+    def _may_lead_without_comparison(self, node_id: int) -> bool:
+        """Returns whether a replica without power was in sync, and no intact replica has stayed in sync for as long."""
+
+        def stays_eligible(other: int) -> bool:
+            outlasts = other not in self._stop_order or self._stop_order[other] >= self._stop_order[node_id]
+            return outlasts and other not in self._damaged and other not in self._recovery_points
+
+        return node_id not in self._stale and not any(map(stays_eligible, self._node_ids))

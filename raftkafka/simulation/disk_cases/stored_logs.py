@@ -1,0 +1,134 @@
+"""Reads a partition's files without the broker's code, to decide independently which batches are still readable.
+
+A batch is *readable* if its checksum is correct, and it is anywhere in a segment of the partition's directory, even behind corrupt bytes.
+
+Sources: Apache Kafka's record batch format (magic 2), and its formats of `.txnindex`, `partition.metadata` and the offset checkpoints.
+"""
+
+from __future__ import annotations
+
+import base64
+import re
+import struct
+from collections.abc import Iterator
+
+import attrs
+from crc32c import crc32c
+
+from raftkafka.simulation.disk_cases.runtime import LOG_DIR, Files
+
+HEADER = struct.Struct(">qiibIhiqqqhii")
+MAGIC_POSITION = 16
+CHECKSUM_START = 21
+LENGTH_END = 12
+_CONTROL_FLAG = 0x20
+_CONTROL_TYPE_POSITION = HEADER.size + 8
+"""The position of the lower byte of a marker's type. Five fields of one byte and the key's version precede the type."""
+_ABORTED_TRANSACTION = struct.Struct(">hqqqq")
+_SEGMENT_NAME = re.compile(r"\d{20}\.log")
+_PARTITION_METADATA = re.compile(rb"version: 0\ntopic_id: ([\w-]{22})\n?")
+
+BatchId = tuple[int, int]
+"""The base offset and the checksum of a batch. The checksum identifies its records, but does not cover the offset."""
+
+
+@attrs.frozen(kw_only=True)
+class Batch:
+    """A batch with a correct checksum. `commits` is None unless the batch is a transaction marker."""
+
+    position: int
+    size_bytes: int
+    base_offset: int
+    end_offset: int
+    crc: int
+    producer_id: int
+    commits: bool | None
+
+    @property
+    def id(self) -> BatchId:
+        return self.base_offset, self.crc
+
+
+@attrs.frozen(kw_only=True)
+class StoredLog:
+    """What is readable of one replica. `aborted` has the producer id and the marker's offset of each entry of its transaction indexes."""
+
+    start_offset: int = 0
+    batches: tuple[Batch, ...] = ()
+    aborted: frozenset[tuple[int, int]] = frozenset()
+
+    @property
+    def ids(self) -> set[BatchId]:
+        return {batch.id for batch in self.batches}
+
+    def first_gap(self, offset: int) -> int:
+        """Returns the first offset from `offset` on that no readable batch has. Offsets before the first segment do not count."""
+        offset = max(offset, self.start_offset)
+        for batch in self.batches:
+            if batch.base_offset <= offset < batch.end_offset:
+                offset = batch.end_offset
+        return offset
+
+    def before(self, end_offset: int) -> StoredLog:
+        """Returns the log as it would be after a truncation."""
+        batches = tuple(batch for batch in self.batches if batch.end_offset <= end_offset)
+        return attrs.evolve(self, batches=batches, aborted=frozenset(each for each in self.aborted if each[1] < end_offset))
+
+
+def batch_at(data: bytes, position: int) -> Batch | None:
+    """Returns the batch that starts at a position, or None if it is incomplete or corrupt."""
+    if position + HEADER.size > len(data):
+        return None
+    base_offset, length, _, magic, crc, attributes, last_offset_delta, _, _, producer_id, *_ = HEADER.unpack_from(data, position)
+    end = position + LENGTH_END + length
+    if magic != 2 or not position + HEADER.size <= end <= len(data) or crc32c(data[position + CHECKSUM_START : end]) != crc:
+        return None
+    return Batch(
+        position=position,
+        size_bytes=end - position,
+        base_offset=base_offset,
+        end_offset=base_offset + last_offset_delta + 1,
+        crc=crc,
+        producer_id=producer_id,
+        commits=data[position + _CONTROL_TYPE_POSITION] == 1 if attributes & _CONTROL_FLAG else None,
+    )
+
+
+def readable_batches(data: bytes) -> Iterator[Batch]:
+    """Yields the readable batches of a segment. After corrupt bytes, it tries every later position."""
+    position = 0
+    while position < len(data):
+        batch = batch_at(data, position)
+        if batch is not None:
+            yield batch
+        position += 1 if batch is None else batch.size_bytes
+
+
+def read_log(files: Files, topic: str, topic_id: bytes) -> StoredLog:
+    """Reads a node's replica of a topic. It is empty if a well-formed `partition.metadata` says that it belongs to another topic."""
+    directory = f"{LOG_DIR}/{topic}-0"
+    contents = {path.removeprefix(f"{directory}/"): files.read(path) for path in files.below(directory)}
+    named = _PARTITION_METADATA.fullmatch(contents.get("partition.metadata", b""))
+    if named is not None and base64.urlsafe_b64decode(named[1] + b"==") != topic_id:
+        return StoredLog()
+    segments = [name for name in contents if _SEGMENT_NAME.fullmatch(name)]
+    batches = [batch for name in segments for batch in readable_batches(contents[name])]
+    return StoredLog(
+        start_offset=int(segments[0].removesuffix(".log")) if segments else 0,
+        batches=tuple(sorted(batches, key=lambda batch: batch.base_offset)),
+        aborted=frozenset(each for name, data in contents.items() if name.endswith(".txnindex") for each in _aborted_transactions(data)),
+    )
+
+
+def recovery_point(files: Files, topic: str) -> int:
+    """Returns the offset up to which a node has recorded that its replica is fsynced, or 0."""
+    paths = files.below(f"{LOG_DIR}/recovery-point-offset-checkpoint")
+    found = re.search(rb"^%b 0 (\d+)$" % topic.encode(), files.read(paths[0]), re.MULTILINE) if paths else None
+    return int(found[1]) if found else 0
+
+
+def _aborted_transactions(index: bytes) -> Iterator[tuple[int, int]]:
+    whole_entries = index[: len(index) - len(index) % _ABORTED_TRANSACTION.size]
+    for version, producer_id, first_offset, marker_offset, _ in _ABORTED_TRANSACTION.iter_unpack(whole_entries):
+        if version == 0 and 0 <= first_offset <= marker_offset:
+            yield producer_id, marker_offset

@@ -1,0 +1,150 @@
+"""The generator of disk cases covers its four choices, the operations do what they say, and the checker rejects what it must."""
+
+from __future__ import annotations
+
+import pytest
+
+from raftkafka.base.ids import id_to_text
+from raftkafka.simulation.disk import SimDisk
+from raftkafka.simulation.disk_cases.cases import Damage, Operation, Place, Shutdown, Start, Stop, Undo
+from raftkafka.simulation.disk_cases.draw import draw_case
+from raftkafka.simulation.disk_cases.ledger import Ledger, Outcome
+from raftkafka.simulation.disk_cases.operations import Disks
+from raftkafka.simulation.disk_cases.simulated import SimulatedFiles
+from raftkafka.simulation.disk_cases.stored_logs import Batch, StoredLog, read_log, readable_batches
+from raftkafka.simulation.world import Violation
+from raftkafka.storage.record_batch import Record, build_batch
+
+TOPIC_ID = bytes(range(16))
+SEGMENT = f"data/t-0/{0:020}.log"
+PRODUCER_ID = 7
+
+
+def segment_bytes(count: int) -> bytes:
+    return b"".join(build_batch([Record(offset, 1, None, b"record-%d" % offset)], base_offset=offset) for offset in range(count))
+
+
+def replica(count: int = 3) -> SimulatedFiles:
+    files = SimulatedFiles(SimDisk())
+    files.write(SEGMENT, segment_bytes(count))
+    files.write("data/t-0/partition.metadata", f"version: 0\ntopic_id: {id_to_text(TOPIC_ID)}".encode())
+    return files
+
+
+def offsets(files: SimulatedFiles) -> list[int]:
+    return [batch.base_offset for batch in read_log(files, "t", TOPIC_ID).batches]
+
+
+# The generator
+
+
+@pytest.mark.slow
+def test_seeds_cover_every_choice() -> None:
+    cases = [draw_case(seed) for seed in range(500)]
+    steps = [step for case in cases for step in case.steps]
+    damages = [step for step in steps if isinstance(step, Damage)]
+    assert {damage.operation for damage in damages} == set(Operation)
+    assert {damage.place for damage in damages} == set(Place)
+    assert {step.shutdown for step in steps if isinstance(step, Stop)} == set(Shutdown)
+    assert {(len(case.replicas), case.min_isr) for case in cases} == {(1, 1), (2, 1), (2, 2), (3, 1), (3, 2)}
+    assert {len({step.node_id for step in case.steps if isinstance(step, Damage)}) for case in cases} >= {1, 2, 3}
+    last_starts = {tuple(step.node_ids for step in case.steps if isinstance(step, Start))[-3:] for case in cases}
+    assert {((1,), (2,), (3,)), ((3,), (2,), (1,)), ()} <= last_starts
+    assert Undo() in steps
+
+
+# The operations, and the reading of the files
+
+
+@pytest.mark.parametrize(
+    ("operation", "left"),
+    [
+        (Operation.REMOVE, []),
+        (Operation.SHORTEN, [0]),
+        (Operation.SHORTEN_TO_BATCH, [0]),
+        (Operation.FLIP_BIT, [0, 2]),
+        (Operation.ZERO_HEADER, [0, 2]),
+        (Operation.ZERO_BLOCK, [0]),
+        (Operation.COPY_BESIDE, [0, 1, 2]),
+        (Operation.COPY_FROM_PEER, [0, 1, 2, 3]),
+        (Operation.COPY_OVER_FROM_PEER, [0, 1, 2, 3]),
+        (Operation.RESTORE, [0, 1]),
+        (Operation.RESTORE_OVER, [0, 1]),
+        (Operation.MOVE_AWAY, []),
+        (Operation.MOVE_BESIDE, []),
+    ],
+)
+def test_operation_leaves_these_batches_readable_and_can_be_undone(operation: Operation, left: list[int]) -> None:
+    nodes = {1: replica(2), 2: replica(4)}
+    disks = Disks(nodes.__getitem__)
+    disks.back_up(1, 1.0)
+    nodes[1].write(SEGMENT, segment_bytes(3))
+    before = nodes[1].below("data")
+    peer_id = 2 if "PEER" in operation.name else None
+    disks.apply(Damage(node_id=1, operation=operation, place=Place.SEGMENT, where=0.5, peer_id=peer_id))
+    assert offsets(nodes[1]) == left
+    disks.undo(disks.changes)
+    assert (nodes[1].below("data"), nodes[1].read(SEGMENT)) == (before, segment_bytes(3))
+
+
+def test_directory_of_another_topic_is_no_replica_but_one_without_an_id_is() -> None:
+    files = replica()
+    assert not read_log(files, "t", bytes(16)).batches
+    files.remove("data/t-0/partition.metadata")
+    assert offsets(files) == [0, 1, 2]
+
+
+# The ledger
+
+FIRST, SECOND = readable_batches(segment_bytes(2))
+
+
+def log_of(*batches: Batch) -> StoredLog:
+    return StoredLog(batches=batches)
+
+
+def marker(*, commits: bool) -> Batch:
+    return Batch(position=0, size_bytes=0, base_offset=2, end_offset=3, crc=1, producer_id=PRODUCER_ID, commits=commits)
+
+
+def ledger_with(outcome: Outcome) -> Ledger:
+    """The batch `FIRST` is in no transaction, and `SECOND` in one with this outcome."""
+    ledger = Ledger()
+    transaction = ledger.begin("producer", PRODUCER_ID)
+    for batch, owner in ((FIRST, None), (SECOND, transaction)):
+        ledger.sent(batch, owner)
+        ledger.acknowledged(batch.id)
+    transaction.outcome = outcome
+    return ledger
+
+
+def test_batch_is_expected_until_the_damage_has_hit_its_last_copy() -> None:
+    ledger, whole, damaged = ledger_with(Outcome.COMMITTED), log_of(FIRST, SECOND), log_of(SECOND)
+    ledger.damaged(before={1: whole, 2: whole}, after={1: damaged, 2: whole})
+    with pytest.raises(Violation, match="batches at offset 0"):
+        ledger.require_all([SECOND], "now")
+    ledger.damaged(before={1: damaged, 2: whole}, after={1: damaged, 2: damaged})
+    ledger.require_all([SECOND], "now")
+
+
+def test_batch_that_a_broker_has_deleted_stays_expected() -> None:
+    ledger = ledger_with(Outcome.COMMITTED)
+    ledger.damaged(before={1: log_of(SECOND)}, after={1: log_of()})
+    assert ledger.expected == {FIRST.id}
+
+
+def test_abort_must_hold_while_a_transaction_index_proves_it() -> None:
+    ledger = ledger_with(Outcome.ABORTED)
+    indexed = StoredLog(batches=(FIRST, SECOND), aborted=frozenset({(PRODUCER_ID, 2)}))
+    ledger.damaged(before={1: log_of(FIRST, SECOND, marker(commits=False))}, after={1: indexed})
+    with pytest.raises(Violation, match="no aborted record appears"):
+        ledger.require_none_aborted([FIRST, SECOND], "now")
+    ledger.damaged(before={1: indexed}, after={1: log_of(FIRST, SECOND)})
+    ledger.require_none_aborted([FIRST, SECOND], "now")
+
+
+def test_commit_must_hold_while_its_marker_is_readable() -> None:
+    ledger = ledger_with(Outcome.COMMITTED)
+    ledger.damaged(before={1: log_of(FIRST, SECOND, marker(commits=True))}, after={1: log_of(SECOND, marker(commits=True))})
+    with pytest.raises(Violation, match="a committed record stays committed"):
+        ledger.require_all_committed([], "now")

@@ -280,9 +280,12 @@ fast-tests: $(VENV)/.dev
 fast-tests-of-the-rest: $(VENV)/.dev
 	@$(FAST) $(call setting,T) $(if $(filter tests,$(T)),$(addprefix --ignore ,$(HALF)))
 
-.PHONY: test-install test-lowest test-live-tools
+.PHONY: test-install test-lowest test-live-tools test-disks
 test-live-tools: $(VENV)/.dev ## compare with Apache Kafka's tools, not stored output
 	@$(PYTEST) $(BY_FILE) --apache-tools=live -m stored_output tests/tools
+
+test-disks: $(VENV)/.dev ## compare with Apache Kafka after damage to files | COUNT=20 SEED=1
+	@DISK_CASES=$(call setting,COUNT,20) DISK_SEED=$(call setting,SEED,1) $(PY) -m pytest -rP tests/differential/test_disk_cases.py
 
 test-install: $(VENV)/.dev ## test each installation method with each Python on PATH
 	@INSTALL_MATRIX=full $(PY) -m pytest -rs tests/installation/test_methods.py

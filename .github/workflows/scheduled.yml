@@ -52,6 +52,22 @@ jobs:
           java-version: "21"
       - run: make test-live-tools
 
+  disks:
+    name: make test-disks
+    runs-on: ubuntu-latest
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.13"
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: "21"
+      # Each run tries new seeds. The name of a failed test has its seed.
+      - run: make test-disks COUNT=30 SEED=${{ github.run_number }}000
+
   chaos:
     name: make ${{ matrix.target }}
     runs-on: ubuntu-latest

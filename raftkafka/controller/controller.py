@@ -338,7 +338,7 @@ class QuorumController:
             case ListPartitionReassignmentsRequest():
                 return list_reassignments(image, request)
             case ElectLeadersRequest():
-                return decide_elect_leaders(image, request, settings, now_ms)
+                return decide_elect_leaders(image, request, self._log_reports, settings, now_ms)
             case BalanceClusterRequest():
                 return decide_balance(image, request, self._balancer, now_ms)
             case AlterClientQuotasRequest():

@@ -5,8 +5,10 @@ become the last known ELR. Each of them then reports the end of its log in its h
 
 Invariants
 - The election waits for every registered member of the last known ELR, because any of them may be the only one with a committed record.
-- A report names its broker epoch and the partition's leader epoch. A log does not change while its partition has no leader, so a report
-  stays true for as long as both epochs are current. A late or repeated report is therefore harmless.
+- The controller elects no log that ends before another one had ended, because that would lose acknowledged records. The partition then has
+  no leader until the missing files are restored, or an operator requests an unclean election.
+- A report names its broker epoch and the partition's leader epoch. The end of a log does not change while its partition has no leader, so a
+  report stays true for as long as both epochs are current. A late or repeated report is therefore harmless.
 - Reports are kept only in memory. A new controller gets them with the next heartbeats.
 """
 
@@ -41,36 +43,50 @@ class LogReports:
             reports = {PartitionKey(report.topic_id, report.partition): report for report in request.logs}
             self._by_node[request.node_id] = (request.broker_epoch, reports)
 
-    def of_candidates(self, image: MetadataImage, key: PartitionKey, partition: PartitionRegistration) -> dict[NodeId, LogReport] | None:
-        """Returns the current reports of the last known ELR, or None if one is missing."""
+    def current(self, image: MetadataImage, key: PartitionKey, partition: PartitionRegistration) -> dict[NodeId, LogReport]:
+        """Returns the current reports of a partition's registered replicas, in the order of the last known ELR."""
         found = {}
-        for node_id in partition.last_known_elr:
-            if node_id not in partition.replicas or node_id not in image.brokers:
-                continue
+        for node_id in _candidates(image, partition):
             broker_epoch, reports = self._by_node.get(node_id, (-1, {}))
             report = reports.get(key)
-            if report is None or broker_epoch != image.brokers[node_id].broker_epoch or report.leader_epoch != partition.leader_epoch:
-                return None
-            found[node_id] = report
+            if report is None or report.is_corrupt:
+                continue
+            if broker_epoch == image.brokers[node_id].broker_epoch and report.leader_epoch == partition.leader_epoch:
+                found[node_id] = report
         return found
 
 
+def _candidates(image: MetadataImage, partition: PartitionRegistration) -> list[NodeId]:
+    return [node_id for node_id in partition.last_known_elr if node_id in partition.replicas and node_id in image.brokers]
+
+
 def decide_log_reports(image: MetadataImage, request: BrokerHeartbeat, reports: LogReports, settings: BrokerSettings) -> Decision:
-    """Starts an unclean recovery where the sender's log is incomplete, and elects a leader where all candidates have reported."""
+    """Starts an unclean recovery where the sender's log is incomplete, and elects a leader where all candidates have reported. Moves a
+    leadership that the sender must hand over.
+    """
     policy = TopicPolicy(image, settings)
     live = active_brokers(image)
     changes: list[PartitionChangeRecord] = []
     events: list[ObservedEvent] = []
     for key, report in {PartitionKey(each.topic_id, each.partition): each for each in request.logs}.items():
         partition = image.partition(key)
-        if partition is None or partition.leader != NO_NODE:
+        if partition is None:
             continue
         topic = image.topics.by_id[key.topic_id].name
         can_lead = may_lead(image, partition, live)
-        if partition.awaits_log_comparison:
-            candidates = reports.of_candidates(image, key, partition) or {}
+        election = Election.ONLINE
+        if partition.leader != NO_NODE:
+            is_current_leader = (partition.leader, partition.leader_epoch) == (request.node_id, report.leader_epoch)
+            successor = next((member for member in partition.isr if member != partition.leader and can_lead(member)), None)
+            if not report.must_hand_over or not is_current_leader or successor is None:
+                continue
+            target, election = PartitionTarget(wanted_leader=successor), Election.PREFERRED
+        elif partition.awaits_log_comparison:
+            candidates = reports.current(image, key, partition)
             winner = next(filter(can_lead, best_logs(candidates)), None)
-            if winner is None:
+            if winner is None or len(candidates) < len(_candidates(image, partition)):
+                continue
+            if candidates[winner].end_offset < known_end_offset(candidates):
                 continue
             target = PartitionTarget(best_log=winner)
             end_offsets = ",".join(f"{node_id}:{each.end_offset}" for node_id, each in candidates.items())
@@ -84,7 +100,7 @@ def decide_log_reports(image: MetadataImage, request: BrokerHeartbeat, reports: 
             partition,
             target,
             min_isr=policy.min_isr(topic, len(partition.replicas)),
-            election=Election.ONLINE,
+            election=election,
             may_lead=can_lead,
             decisions=settings.decisions,
             disabled_rules=settings.disabled_rules,
@@ -97,12 +113,18 @@ def decide_log_reports(image: MetadataImage, request: BrokerHeartbeat, reports: 
 def best_logs(reports: Mapping[NodeId, LogReport]) -> list[NodeId]:
     """Returns the replicas whose logs have the newest leader epoch and, within it, the highest end offset.
 
-    A log that ends before another one starts is never the best. The other log may be empty after retention, and then has no epoch.
+    Those that can read the most offsets come first. A log that ends before another one starts is never the best. The other log may be empty
+    after retention, and then has no epoch.
     """
-    usable = {node_id: report for node_id, report in reports.items() if not report.is_corrupt}
-    start_offset = max((report.start_offset for report in usable.values()), default=0)
-    ends = {node_id: (report.last_epoch, report.end_offset) for node_id, report in usable.items() if report.end_offset >= start_offset}
-    return [node_id for node_id, end in ends.items() if end == max(ends.values())]
+    start_offset = max((report.start_offset for report in reports.values()), default=0)
+    ends = {node_id: (report.last_epoch, report.end_offset) for node_id, report in reports.items() if report.end_offset >= start_offset}
+    best = [node_id for node_id, end in ends.items() if end == max(ends.values())]
+    return sorted(best, key=lambda node_id: reports[node_id].start_offset + reports[node_id].unreadable_count)
+
+
+def known_end_offset(reports: Mapping[NodeId, LogReport]) -> int:
+    """Returns the highest offset at which a log had ended before it lost its last records, or 0 if no log is known to have lost any."""
+    return max((report.expected_end_offset for report in reports.values()), default=0)
 
 
 def observe_incomplete_logs(image: MetadataImage, request: BrokerHeartbeat) -> list[ObservedEvent]:

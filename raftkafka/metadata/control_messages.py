@@ -75,10 +75,17 @@ class LogReport:
     leader_epoch: int = -1
     """The partition's leader epoch that the replica has applied, or -1 if the broker cannot read the log."""
     is_corrupt: bool = False
+    """Whether the log is offline. Only release 0.5.0 sets it. The offsets of such a log do not say what it can read."""
     start_offset: int = 0
     end_offset: int = 0
     last_epoch: int = -1
     """The leader epoch of the last record."""
+    expected_end_offset: int = 0
+    """If the log has lost its last records, the offset at which it had ended."""
+    unreadable_count: int = 0
+    """The number of offsets between the start and the end that the log cannot read."""
+    must_hand_over: bool = False
+    """Whether the replica leads, and cannot read records that it has appended but not yet committed."""
 
 
 @attrs.frozen(kw_only=True)
@@ -108,7 +115,7 @@ class BrokerHeartbeat:
     idle_delay_ms: int = 0
     """How much later than usual the next heartbeat may follow, because the cluster is idle."""
     logs: tuple[LogReport, ...] = ()
-    """The logs that are incomplete, and those that an election waits for."""
+    """The logs that are incomplete, those that an election waits for, and those whose leadership must move."""
 
 
 @attrs.frozen(kw_only=True)

@@ -8,6 +8,7 @@ import pytest
 
 from raftkafka.base.ids import LOST_DIRECTORY_ID, NO_NODE, DirectoryId, NodeId
 from raftkafka.metadata.control_messages import AssignedReplica, AssignReplicas, LogReport
+from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest
 from raftkafka.protocol.messages.unregister_broker import UnregisterBrokerRequest
 from tests.controller.world import World
 
@@ -66,10 +67,11 @@ def test_election_waits_for_every_replica(world: World) -> None:
         ({"end_offset": 40}, {"end_offset": 30}, 1),
         ({"end_offset": 50}, {"end_offset": 30}, 2),
         ({"end_offset": 90}, {"end_offset": 60, "last_epoch": 1}, 3),
-        ({"end_offset": 90, "is_corrupt": True}, {"end_offset": 60}, 3),
+        ({"end_offset": 90, "unreadable_count": 10}, {"end_offset": 60}, 2),
+        ({"end_offset": 90, "unreadable_count": 10}, {"end_offset": 90}, 3),
         ({"end_offset": 60}, {"start_offset": 90, "end_offset": 90, "last_epoch": -1}, 3),
     ],
-    ids=["incomplete but longest", "tie", "newer epoch", "corrupt", "empty after retention"],
+    ids=["incomplete but longest", "tie", "newer epoch", "holes but longest", "fewer holes", "empty after retention"],
 )
 def test_best_log_is_elected(world: World, second: dict[str, int], third: dict[str, int], leader: int) -> None:
     world.heartbeat(2)
@@ -77,6 +79,32 @@ def test_best_log_is_elected(world: World, second: dict[str, int], third: dict[s
     report(world, 2, **second)
     report(world, 3, **third)
     assert world.partition("t").leader == leader
+
+
+def test_election_waits_for_an_offline_log_of_an_older_release(world: World) -> None:
+    report(world, 2, end_offset=90, is_corrupt=True)
+    report(world, 3, end_offset=60)
+    report(world, 3, end_offset=60)
+    assert world.partition("t").leader == NO_NODE
+
+
+def test_log_that_lacks_acknowledged_records_is_elected_only_on_request(world: World) -> None:
+    """The request then elects the best log, and not the first replica."""
+    report(world, 1, end_offset=50, expected_end_offset=100)
+    report(world, 2, end_offset=60)
+    report(world, 3, end_offset=99)
+    report(world, 3, end_offset=99)
+    assert world.partition("t").leader == NO_NODE
+    world.call(ElectLeadersRequest(election_type=1, topic_partitions=None, timeout_ms=0))
+    assert (world.partition("t").leader, world.partition("t").isr) == (3, (3,))
+
+
+@pytest.mark.parametrize(("epochs_ago", "leader"), [(0, 2), (1, 1)], ids=["current", "late"])
+def test_leader_that_cannot_read_its_uncommitted_records_is_replaced(epochs_ago: int, leader: int) -> None:
+    world = World().join(1, 2, 3)
+    world.create("t", [(1, 2, 3)])
+    report(world, 1, must_hand_over=True, leader_epoch=world.partition("t").leader_epoch - epochs_ago)
+    assert (world.partition("t").leader, set(world.partition("t").isr)) == (leader, {1, 2, 3})
 
 
 def test_election_waits_for_the_best_log_while_its_broker_is_fenced(world: World) -> None:

@@ -2,7 +2,8 @@
 
 Each partition gets its own result. ELECTION_NOT_NEEDED means that it already has a suitable leader, and is omitted if the request covers
 all partitions. PREFERRED_LEADER_NOT_AVAILABLE and ELIGIBLE_LEADERS_NOT_AVAILABLE mean that no replica can be elected. A requested unclean
-election ignores `unclean.leader.election.enable`, which only controls automatic elections.
+election ignores `unclean.leader.election.enable`, which only controls automatic elections. If the controller is comparing the logs of the
+partition, it elects the best log of a live replica.
 
 Sources: KIP-460; Apache Kafka's ReplicationControlManager.electLeaders.
 """
@@ -16,6 +17,7 @@ from raftkafka.controller.decision import Decision
 from raftkafka.controller.election import Election, PartitionTarget, change_partition
 from raftkafka.controller.leader_changes import active_brokers, may_lead, observe_changes
 from raftkafka.controller.policy import TopicPolicy
+from raftkafka.controller.unclean_recovery import LogReports, best_logs
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import PartitionChangeRecord
 from raftkafka.metadata.topics import PartitionRegistration
@@ -30,11 +32,13 @@ ELECTIONS = {0: Election.PREFERRED, 1: Election.UNCLEAN}
 """The election types by their number in the protocol."""
 
 
-def decide_elect_leaders(image: MetadataImage, request: ElectLeadersRequest, settings: BrokerSettings, now_ms: int) -> Decision:
+def decide_elect_leaders(
+    image: MetadataImage, request: ElectLeadersRequest, logs: LogReports, settings: BrokerSettings, now_ms: int
+) -> Decision:
     """Runs the elections. The response waits until all live brokers know the new leaders, or until the request times out."""
     if request.election_type not in ELECTIONS:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"Unknown election type {request.election_type}")
-    elections = _Elections(image, settings, ELECTIONS[request.election_type])
+    elections = _Elections(image, logs, settings, ELECTIONS[request.election_type])
     results = []
     if request.topic_partitions is None:
         for topic in image.topics.by_id.values():
@@ -57,8 +61,9 @@ def decide_elect_leaders(image: MetadataImage, request: ElectLeadersRequest, set
 class _Elections:
     """Collects the elections of one request."""
 
-    def __init__(self, image: MetadataImage, settings: BrokerSettings, election: Election) -> None:
+    def __init__(self, image: MetadataImage, logs: LogReports, settings: BrokerSettings, election: Election) -> None:
         self._image = image
+        self._logs = logs
         self._settings = settings
         self._election = election
         self._policy = TopicPolicy(image, settings)
@@ -83,13 +88,16 @@ class _Elections:
         key = PartitionKey(topic.topic_id, index)
         if key in self.changes or self._is_satisfied(partition):
             raise ApiError(ErrorCode.ELECTION_NOT_NEEDED, "Leader election not needed for topic partition.")
+        can_lead = may_lead(self._image, partition, self._live)
+        reports = self._logs.current(self._image, key, partition) if self._election is Election.UNCLEAN else {}
+        live_reports = {node_id: report for node_id, report in reports.items() if can_lead(node_id)}
         change = change_partition(
             key,
             partition,
-            PartitionTarget(),
+            PartitionTarget(best_log=next(iter(best_logs(live_reports)), None) if partition.awaits_log_comparison else None),
             min_isr=self._policy.min_isr(topic_name, len(partition.replicas)),
             election=self._election,
-            may_lead=may_lead(self._image, partition, self._live),
+            may_lead=can_lead,
             decisions=self._settings.decisions,
             disabled_rules=self._settings.disabled_rules,
         )

@@ -254,6 +254,7 @@ def build_components(
         session_expired=session_expired,
         failures=failures,
     )
+    log_reporter = LogReporter(config.node_id, logs, replicas)
     services = Services(
         node_id=config.node_id,
         config=config,
@@ -263,6 +264,7 @@ def build_components(
         logs=logs,
         replicas=replicas,
         replica_counts=replica_counts,
+        log_reporter=log_reporter,
         requests=RequestCounts(clock_ms),
         groups=groups,
         transactions=transactions,
@@ -297,7 +299,6 @@ def build_components(
     )
     groups.send_share_state_requests = services.share.send_state_requests
     groups.fetch_end_offsets = services.share.fetch_end_offsets
-    log_reporter = LogReporter(config.node_id, logs, replicas)
     if config.is_broker:
         lifecycle = BrokerLifecycle(
             _lifecycle_settings(config, meta, incarnation_id, logs),

@@ -13,6 +13,7 @@ from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.coordinators.marker_stamps import MarkerPositions
 from raftkafka.broker.coordinators.producer_ids import ProducerIds
 from raftkafka.broker.coordinators.share_groups import ShareGroups
+from raftkafka.broker.membership.log_reports import LogReporter
 from raftkafka.broker.membership.suspects import Suspects
 from raftkafka.broker.metrics.replica_counts import ReplicaCounts
 from raftkafka.broker.metrics.request_counts import PartitionResult, RequestCounts
@@ -46,6 +47,7 @@ class Services:
     logs: LogManager
     replicas: ReplicaManager
     replica_counts: ReplicaCounts
+    log_reporter: LogReporter
     groups: GroupCoordinator
     transactions: TransactionCoordinator
     channel: ControllerChannel

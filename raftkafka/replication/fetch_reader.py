@@ -10,6 +10,7 @@ Rules
   because a new leader may have more.
 - A follower serves consumers up to its own high watermark (KIP-392). Above it the response is OFFSET_NOT_AVAILABLE, because the leader may
   have more.
+- A leader with a hole (`storage/damage/`) lets no follower truncate records that could fill it.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from raftkafka.replication.fetch_context import FetchContext, FetchedPartition
 from raftkafka.replication.partition import NO_REPLICA, Leader, Partition
 from raftkafka.replication.preferred_replica import preferred_read_replica
 from raftkafka.replication.replicas import LEADER_HINT_ERRORS, Replicas
+from raftkafka.storage.damage.holes import Availability
 
 READ_COMMITTED = 1
 SESSION_EXPIRED = "this broker's session with the controller has expired, so another broker may be the leader"
@@ -123,6 +125,8 @@ def _read(
     result.high_watermark = high_watermark
     result.log_start_offset = log.log_start_offset
     result.last_stable_offset = log.last_stable_offset(high_watermark)
+    if log.damage is not None:
+        _check_damage(partition, context, requested, result, diverging)
     if diverging is not None:
         result.diverging_epoch = diverging
         return
@@ -154,7 +158,9 @@ def _read(
         if context.isolation_level == READ_COMMITTED:
             result.aborted_transactions = []
         return
-    batches = log.read(offset, max_bytes=max_bytes, end_offset=end_offset, at_least_one_batch=at_least_one_batch)
+    batches = log.read(
+        offset, max_bytes=max_bytes, end_offset=end_offset, at_least_one_batch=at_least_one_batch, is_for_follower=context.is_follower
+    )
     result.records = batches.records
     result.records_size = batches.size_bytes
     if throttled:
@@ -163,6 +169,27 @@ def _read(
         result.aborted_transactions = [
             (aborted.producer_id, aborted.first_offset) for aborted in log.aborted_transactions(offset, batches.next_offset)
         ]
+
+
+def _check_damage(
+    partition: Partition, context: FetchContext, requested: FetchPartition, result: FetchPartitionResult, diverging: tuple[int, int] | None
+) -> None:
+    """Applies the rules for a log with holes. A fetch that must wait for a repair gets the retriable KAFKA_STORAGE_ERROR."""
+    log, leader, offset = partition.log, partition.leader, requested.fetch_offset
+    assert log.damage is not None
+    if not context.is_follower:
+        if log.damage.availability is not Availability.UNKNOWN:
+            result.log_start_offset = log.earliest_offset()
+        if offset < result.log_start_offset:
+            raise ApiError(
+                ErrorCode.OFFSET_OUT_OF_RANGE, f"the segments of {partition} before offset {result.log_start_offset} are missing"
+            )
+    elif diverging is not None:
+        # This log may not know the leader epochs in its holes.
+        if log.damage.availability is Availability.UNKNOWN and log.damage.overlaps(start_offset=diverging[1], end_offset=offset):
+            raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"the follower may have the records that {partition} cannot read")
+    elif leader is not None and leader.must_hand_over and log.damage.hole_at(offset) is not None:
+        raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"a stand-in must not commit the records that {partition} cannot read")
 
 
 def _redirects_idle_consumer(replicas: Replicas) -> bool:

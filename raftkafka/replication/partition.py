@@ -305,6 +305,18 @@ class Leader:
         return len(self.isr) < self.min_isr
 
     @property
+    def must_hand_over(self) -> bool:
+        """Whether another ISR member must lead, because this leader cannot read records that it has appended but not yet committed.
+
+        They may be on no other replica. A new leader drops them, as after a crash, and nothing that waits for them is acknowledged.
+        """
+        damage = self.partition.log.damage
+        if damage is None or len(self.isr) < 2:
+            return False
+        start_offset = max(self.partition.high_watermark, self.start_offset)
+        return damage.overlaps(start_offset=start_offset, end_offset=self.partition.log.log_end_offset)
+
+    @property
     def live_isr(self) -> Collection[NodeId]:
         """The ISR without the members that seem to be down."""
         down = self._replicas.unreachable.down

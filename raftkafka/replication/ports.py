@@ -35,11 +35,8 @@ class Logs(Protocol):
         Fails if the replica is not new and its log may be in a failed directory.
         """
 
-    def is_repairable(self, key: PartitionKey) -> bool:
-        """Returns whether a log has been offline since startup, and may be set aside or salvaged."""
-
-    def salvaging(self, key: PartitionKey) -> Generator[int, None, None]:
-        """Brings a repairable log online with the records that are still readable, in steps."""
+    def adopting(self, key: PartitionKey, topic: str) -> Generator[int, None, None]:
+        """Opens the directory of a replica that is not new, if that directory has lost its topic id. It takes several steps."""
 
     def delete(self, key: PartitionKey, now_ms: int) -> None:
         """Deletes a log."""

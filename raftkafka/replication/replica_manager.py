@@ -46,6 +46,7 @@ from raftkafka.replication.transitions import TopicConfig, Transitions
 from raftkafka.replication.values import (
     FetchDone,
     HighWatermarkAdvanced,
+    LeadershipGained,
     ListedOffset,
     ProduceDone,
     ProduceEntry,
@@ -53,6 +54,7 @@ from raftkafka.replication.values import (
     ProducerTransaction,
     ReplicaOutput,
 )
+from raftkafka.storage.damage.holes import Availability
 from raftkafka.storage.partition_log import AppendResult, PartitionLog
 from raftkafka.storage.producers import AppendOrigin
 
@@ -526,6 +528,22 @@ class ReplicaManager:
             proposal = leader.propose_without(silent)
             if proposal is not None:
                 self._submit(leader, proposal)
+
+    def holes_changed(self, key: PartitionKey) -> None:
+        """Handles a change in what a damaged log can serve. Waiting fetches read again, and a coordinator that could not load retries."""
+        partition = self._replicas.by_key.get(key)
+        if partition is None:
+            return
+        damage = partition.log.damage
+        if damage is not None and damage.availability is not Availability.UNKNOWN:
+            # Stand-ins let the high watermark pass a hole, which must not acknowledge its records.
+            uncommitted = [hole for hole in damage.holes if hole.end_offset > partition.high_watermark]
+            if uncommitted:
+                self._acknowledgements.reject_from(partition, uncommitted[0].start_offset)
+        if partition.leader is not None:
+            self._replicas.outputs.append(LeadershipGained(key, partition.topic, partition.leader_epoch))
+        partition.state_changed = True
+        self._replicas.mark_dirty(partition)
 
     def log_start_moved(self, key: PartitionKey) -> None:
         """Handles a log start offset that retention advanced. Followers learn it from their next fetch response."""

@@ -6,8 +6,6 @@ Invariants
 - A former leader follows the next leader, and so learns the outcome of the appends that producers wait for (see `acknowledgements.py`). A
   replica that a reassignment removes also stays until those requests complete. A deleted partition is removed immediately.
 - A partition belongs to a topic *id*. A new topic never inherits the log of a deleted topic with the same name.
-- A log that was offline at startup is replaced only when another broker leads the partition, and its files are kept. The log of a
-  partition's only replica is salvaged instead.
 - Large changes run in small steps on the cooperative scheduler, because thousands of partitions would otherwise block the node until its
   peers consider it dead. Each step applies the newest metadata, which may be newer than the image that scheduled the step.
 """
@@ -139,7 +137,10 @@ class Transitions:
         """
         replicas = self._replicas
         for key in keys:
-            is_repaired = self._logs.is_repairable(key) and (yield from self._repair(key))
+            old = None if before is None else before.partition(key)
+            is_new = before is not None and (old is None or replicas.node_id not in old.replicas)
+            if not is_new and self._logs.get(key) is None:
+                yield from self._adopt(key)
             registration = replicas.image.partition(key)
             partition = replicas.by_key.get(key)
             if registration is None or replicas.node_id not in registration.replicas:
@@ -151,8 +152,6 @@ class Transitions:
                 continue
             cost_us = ASSUME_ROLE_US
             if partition is None:
-                old = None if before is None else before.partition(key)
-                is_new = is_repaired or (before is not None and (old is None or replicas.node_id not in old.replicas))
                 if self._logs.get(key) is None:
                     cost_us += CREATE_US
                 partition = self._host(key, replicas.image, registration, self._now_ms, is_new=is_new)
@@ -160,21 +159,12 @@ class Transitions:
                 self._update(partition, registration, self._now_ms)
             yield cost_us
 
-    def _repair(self, key: PartitionKey) -> Generator[int, None, bool]:
-        """Sets an offline log aside or salvages it, if that is safe now. Returns whether it did, and the replica must be hosted again."""
-        node_id = self._replicas.node_id
-        registration = self._replicas.image.partition(key)
-        if registration is None or node_id not in registration.replicas:
-            return False
-        if registration.replicas == (node_id,):
-            self._stop_hosting(key)
-            yield from self._logs.salvaging(key)
-            return True
-        if registration.leader in (NO_NODE, node_id):
-            return False
-        self._stop_hosting(key)
-        self._logs.set_aside(key, self._now_ms, why=f"the log is damaged, and is fetched again from broker {registration.leader}")
-        return True
+    def _adopt(self, key: PartitionKey) -> Generator[int, None, None]:
+        """Looks for the missing log of a replica among the directories that have lost their topic id."""
+        image = self._replicas.image
+        registration = image.partition(key)
+        if registration is not None and self._replicas.node_id in registration.replicas:
+            yield from self._logs.adopting(key, image.topics.by_id[key.topic_id].name)
 
     def _remove_topics(self, topics: Mapping[TopicId, TopicImage]) -> Generator[int, None, None]:
         for topic_id, topic in topics.items():
@@ -232,6 +222,8 @@ class Transitions:
         new_epoch = registration.leader_epoch > partition.leader_epoch or partition.is_leaving
         partition.is_leaving = self._replicas.node_id not in registration.replicas
         partition.leader_epoch = registration.leader_epoch
+        if partition.log.expected_end_offset and registration.leader != NO_NODE:
+            self._accept_end(partition, registration)
         if registration.leader == self._replicas.node_id:
             self._lead(partition, registration, now_ms)
         else:
@@ -240,6 +232,14 @@ class Transitions:
         partition.state_changed = True
         self._replicas.traffic.reassigned(partition, registration.adding_replicas)
         self._replicas.mark_dirty(partition)
+
+    def _accept_end(self, partition: Partition, registration: PartitionRegistration) -> None:
+        """Handles the first leader of a partition since this replica has lost its last records."""
+        is_leader = registration.leader == self._replicas.node_id
+        try:
+            partition.log.accept_end(leader_epoch=registration.leader_epoch if is_leader else None)
+        except ApiError as error:
+            self._replicas.outputs.append(observed("partition-offline", partition=str(partition), error=str(error)))
 
     def _lead(self, partition: Partition, registration: PartitionRegistration, now_ms: int) -> None:
         leader = partition.leader

@@ -24,8 +24,9 @@ WARNINGS = frozenset(
     (
         "log-offline",
         "log-incomplete",
-        "log-salvaged",
-        "log-segment-salvaged",
+        "log-damaged",
+        "log-not-repaired",
+        "records-lost",
         "replicas-offline",
         "replicas-incomplete",
         "metadata-log-damaged",

@@ -11,5 +11,5 @@ Start with one log, in this order:
 4. `leader_epochs.py` and `producers.py`: the state derived from the batches, for truncation and deduplication.
 5. `log_manager.py`: all logs of a broker.
 
-Then read `batches/`, `recovery/`, `lifecycle/`, `cleaner/` and `directories/` in any order.
+Then read `batches/`, `recovery/`, `lifecycle/`, `cleaner/`, `damage/` and `directories/` in any order.
 """

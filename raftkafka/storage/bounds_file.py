@@ -8,15 +8,17 @@ Invariants
 - The bounds never claim more than the log's files hold. They are raised after a write, and lowered before records are removed.
 - The bounds are current only during the host boot that the file names, or together with a clean shutdown marker.
 
-Format: rows of eight 64-bit words in the host's byte order. The first row holds `FORMAT`, a hash of the boot id, and whether the file lists
-all logs. Every other row holds a topic id (two words), a partition, a `LogState` and the `LogBounds`. A file in another format counts as
-missing. The file has no checksum, because damage to it can only make an intact log look incomplete.
+Format: rows of nine 64-bit words in the host's byte order. The first row holds `FORMAT`, a hash of the boot id, and whether the file lists
+all logs. Every other row holds a topic id (two words), a partition, a `LogState` and the `LogBounds`. Release 0.5.0 wrote rows without the
+last word. A file in another format counts as missing. The file has no checksum, because damage to it can only make an intact log look
+incomplete.
 """
 
 from __future__ import annotations
 
 import enum
 import struct
+import sys
 from collections.abc import Mapping
 from typing import NamedTuple
 
@@ -27,18 +29,20 @@ from raftkafka.base.disk import Disk, MappedWords, write_new_file
 from raftkafka.base.ids import PartitionKey, TopicId
 
 BOUNDS_FILE = "log-bounds"
-FORMAT = int.from_bytes(b"bounds\x00\x01")
+FORMAT = int.from_bytes(b"bounds\x00\x02")
 MIN_ROWS = 16
 
-_ROW = struct.Struct("=8Q")
+_ROW = struct.Struct("=9Q")
+_ROW_OF_FORMAT = {FORMAT: _ROW, int.from_bytes(b"bounds\x00\x01"): struct.Struct("=8Q")}
 _TOPIC_ID = struct.Struct("=2Q")
-_WORDS_PER_ROW = 8
+_WORDS_PER_ROW = 9
 _LISTS_ALL_LOGS_WORD = 2
 _STATE_WORD = 3
 _START_OFFSET_WORD = 4
 _END_OFFSET_WORD = 5
 _SEALED_END_OFFSET_WORD = 6
 _SEALED_BYTES_WORD = 7
+_INDEX_CHECKSUM_WORD = 8
 
 
 class LogState(enum.IntEnum):
@@ -50,9 +54,8 @@ class LogState(enum.IntEnum):
     INCOMPLETE = 2
     """The log may lack records, and the controller may not know that yet."""
     NEEDS_SCAN = 3
-    """The log went offline while the process ran. The fault may be in data that recovery would not scan."""
-    CORRUPT = 4
-    """The log failed the checks at startup."""
+    """The log had damage that recovery would not scan. The next process scans all of it, and believes only what it finds."""
+    INCOMPLETE_AND_NEEDS_SCAN = 4
 
 
 class LogBounds(NamedTuple):
@@ -62,6 +65,8 @@ class LogBounds(NamedTuple):
     end_offset: int = 0
     sealed_end_offset: int = 0
     sealed_bytes: int = 0
+    index_checksum: int = 0
+    """The checksum of the transaction indexes from `start_offset` on, or 0 if it is unknown."""
 
 
 class RecordedLog(NamedTuple):
@@ -96,10 +101,12 @@ class BoundsRow:
         """Records the bounds. If the process is killed between two of the stores, the row claims less."""
         first = self.number * _WORDS_PER_ROW
         self.words[first + _SEALED_BYTES_WORD] = 0
+        self.words[first + _INDEX_CHECKSUM_WORD] = 0
         self.words[first + _START_OFFSET_WORD] = bounds.start_offset
         self.words[first + _END_OFFSET_WORD] = bounds.end_offset
         self.words[first + _SEALED_END_OFFSET_WORD] = bounds.sealed_end_offset
         self.words[first + _SEALED_BYTES_WORD] = bounds.sealed_bytes
+        self.words[first + _INDEX_CHECKSUM_WORD] = bounds.index_checksum
 
     def set_state(self, state: LogState) -> None:
         self.words[self.number * _WORDS_PER_ROW + _STATE_WORD] = int(state)
@@ -158,7 +165,7 @@ class BoundsFile:
 
 def encode_bounds(disk: Disk, logs: Mapping[PartitionKey, RecordedLog], *, lists_all_logs: bool) -> bytes:
     """Returns the content of a file for the current boot."""
-    header = _ROW.pack(FORMAT, _boot_hash(disk), lists_all_logs, 0, 0, 0, 0, 0)
+    header = _ROW.pack(FORMAT, _boot_hash(disk), lists_all_logs, 0, 0, 0, 0, 0, 0)
     rows = [_ROW.pack(*_key_words(key), recorded.state, *recorded.bounds) for key, recorded in logs.items()]
     return header + b"".join(rows)
 
@@ -166,13 +173,14 @@ def encode_bounds(disk: Disk, logs: Mapping[PartitionKey, RecordedLog], *, lists
 def read_bounds(disk: Disk, path: str) -> RecordedLogs | None:
     """Returns the content of a file, or None if it is missing or has another format. Raises `DiskError`."""
     data = disk.read_file(path) if disk.exists(path) else b""
-    rows = list(_ROW.iter_unpack(data[: len(data) - len(data) % _ROW.size]))
-    if not rows or rows[0][0] != FORMAT:
+    row = _ROW_OF_FORMAT.get(int.from_bytes(data[:8], sys.byteorder))
+    if row is None or len(data) < row.size:
         return None
+    rows = list(row.iter_unpack(data[: len(data) - len(data) % row.size]))
     _, boot_hash, lists_all_logs, *_ = rows[0]
     logs = {}
     for id_high, id_low, partition, state, *bounds in rows[1:]:
-        if LogState.UNUSED < state <= LogState.CORRUPT:
+        if LogState.UNUSED < state <= LogState.INCOMPLETE_AND_NEEDS_SCAN:
             key = PartitionKey(TopicId(_TOPIC_ID.pack(id_high, id_low)), partition)
             logs[key] = RecordedLog(LogState(state), LogBounds(*bounds))
     is_from_this_boot = bool(disk.boot_id) and boot_hash == _boot_hash(disk)

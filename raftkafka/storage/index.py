@@ -18,9 +18,12 @@ import struct
 import sys
 from array import array
 from bisect import bisect_left, bisect_right
+from collections.abc import Iterable
 from itertools import islice
 from operator import attrgetter, lt
 from typing import NamedTuple
+
+from crc32c import crc32c
 
 from raftkafka.base.disk import Disk
 
@@ -221,10 +224,12 @@ class AbortedTransaction(NamedTuple):
 class TransactionIndex:
     """The aborted transactions whose markers are in a segment, in marker order. Aborts are rare, so each entry is written immediately."""
 
-    __slots__ = ("_block_first_offsets", "_disk", "_entries", "path")
+    __slots__ = ("_block_first_offsets", "_disk", "_entries", "checksum", "path")
 
     def __init__(self, disk: Disk, path: str) -> None:
         self.path = path
+        self.checksum = 0
+        """The CRC-32C of the file. The format has no checksum of its own, so `log-bounds` stores one for each log."""
         self._disk = disk
         self._entries: list[AbortedTransaction] = []
         self._block_first_offsets: dict[int, int] = {}
@@ -265,15 +270,8 @@ class TransactionIndex:
 
     def load(self) -> None:
         """Reads the entries from the file, and truncates a torn last entry."""
-        self._entries = []
-        self._block_first_offsets.clear()
-        if not self._disk.exists(self.path):
-            return
-        data = self._disk.read_file(self.path)
-        for version, *numbers in _ABORTED_ENTRY.iter_unpack(data[: len(data) - len(data) % _ABORTED_ENTRY.size]):
-            if version != _ABORTED_VERSION:
-                break
-            self._entries.append(AbortedTransaction(*numbers))
+        data = self._disk.read_file(self.path) if self._disk.exists(self.path) else b""
+        self._set_entries(decode_aborted(data))
         if len(self._entries) * _ABORTED_ENTRY.size != len(data):
             _truncate(self._disk, self.path, len(self._entries) * _ABORTED_ENTRY.size)
 
@@ -282,8 +280,10 @@ class TransactionIndex:
         _append_to(self._disk, self.path, b"")
 
     def append(self, aborted: AbortedTransaction) -> None:
+        data = _encode_aborted([aborted])
         self._entries.append(aborted)
-        _append_to(self._disk, self.path, _ABORTED_ENTRY.pack(_ABORTED_VERSION, *aborted))
+        self.checksum = crc32c(data, self.checksum)
+        _append_to(self._disk, self.path, data)
 
     def truncate_to(self, end_offset: int) -> None:
         """Removes the transactions whose markers are at or above `end_offset`."""
@@ -291,15 +291,43 @@ class TransactionIndex:
         while keep and self._entries[keep - 1].last_offset >= end_offset:
             keep -= 1
         if keep < len(self._entries):
-            del self._entries[keep:]
-            self._block_first_offsets.clear()
+            self._set_entries(self._entries[:keep])
             _truncate(self._disk, self.path, keep * _ABORTED_ENTRY.size)
 
     def clear(self) -> None:
         """Removes all entries from memory and from the file."""
-        self._entries = []
-        self._block_first_offsets.clear()
+        self._set_entries([])
         _truncate(self._disk, self.path, 0)
+
+    def replace(self, entries: list[AbortedTransaction]) -> None:
+        """Replaces all entries atomically and durably. It blocks on the disk, but only if they differ."""
+        if entries != self._entries:
+            self._disk.replace_file(self.path, _encode_aborted(entries))
+            self._set_entries(entries)
+
+    def _set_entries(self, entries: list[AbortedTransaction]) -> None:
+        self._entries = entries
+        self._block_first_offsets.clear()
+        self.checksum = crc32c(_encode_aborted(entries)) if entries else 0
+
+
+def decode_aborted(data: bytes) -> list[AbortedTransaction]:
+    """Returns the entries of a transaction index, up to the first one that is incomplete or has another version."""
+    entries = []
+    for version, *numbers in _ABORTED_ENTRY.iter_unpack(data[: len(data) - len(data) % _ABORTED_ENTRY.size]):
+        if version != _ABORTED_VERSION:
+            break
+        entries.append(AbortedTransaction(*numbers))
+    return entries
+
+
+def combined_checksum(checksums: Iterable[int]) -> int:
+    """Returns the checksum of all transaction indexes of a log. It is never 0, which stands for an unknown checksum."""
+    return 1 + sum(checksums)
+
+
+def _encode_aborted(entries: Iterable[AbortedTransaction]) -> bytes:
+    return b"".join(_ABORTED_ENTRY.pack(_ABORTED_VERSION, *entry) for entry in entries)
 
 
 def _append_to(disk: Disk, path: str, data: bytes) -> None:

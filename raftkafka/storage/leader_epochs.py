@@ -23,15 +23,13 @@ UNDEFINED_OFFSET = -1
 class LeaderEpochCache:
     """The leader epochs of one log."""
 
-    __slots__ = ("_epochs", "_in_file", "_log_end_offset", "_start_offsets", "latest_epoch", "loaded_start_offset")
+    __slots__ = ("_epochs", "_in_file", "_log_end_offset", "_start_offsets", "latest_epoch")
 
     def __init__(self, log_end_offset: Callable[[], int]) -> None:
         self._log_end_offset = log_end_offset
         self._epochs: list[int] = []
         self._start_offsets: list[int] = []
         self._in_file: list[tuple[int, int]] = []
-        self.loaded_start_offset = 0
-        """The offset at which the first epoch began according to the file that recovery has read, or 0."""
         self.latest_epoch = UNDEFINED_EPOCH
         """The last epoch, or `UNDEFINED_EPOCH`. It is stored because every append and every fetch reads it."""
 

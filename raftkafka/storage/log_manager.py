@@ -4,10 +4,10 @@ Invariants
 - Each partition has one directory. A log is identified by topic id, so a recreated topic never sees the records of its predecessor.
 - The clean shutdown marker is durably removed before `ready`. Once a node serves, any exit other than a clean shutdown is unclean (D9).
 - The clean shutdown marker is written only after all logs are durable. Nothing is appended once the shutdown has closed a log.
-- A corrupt log goes offline by itself, and stays offline until the next process replaces or salvages it. A failed disk operation takes the
-  log directory offline with all its logs. If no other directory is left, the process must exit (`failure`).
+- A log with corrupt or missing batches stays online (`damage/`). A failed disk operation takes the log directory offline with all its logs.
+  If no other directory is left, the process must exit (`failure`).
 - A log that may be in a failed directory is not recreated in another directory.
-- A partition directory without a readable topic id is set aside and never written to.
+- A partition directory without a readable topic id is opened only if this broker is known to have had a log of that topic.
 - The runtime must execute the effects in the order given.
 
 Sources: Apache Kafka's file formats; KIP-112, KIP-858 (failed directories), KIP-966 (the broker epoch in the marker);
@@ -38,6 +38,9 @@ from raftkafka.storage.checkpoints import (
     encode_partition_metadata,
 )
 from raftkafka.storage.cleaner.log_cleaner import LogCleaner
+from raftkafka.storage.damage.examination import examining
+from raftkafka.storage.damage.holes import Availability
+from raftkafka.storage.damage.patch import Patch, PatchedSegment
 from raftkafka.storage.directories.log_directory import LogDirectory
 from raftkafka.storage.directories.names import existing_names, free_name
 from raftkafka.storage.directories.placement import LogPlacement
@@ -55,7 +58,6 @@ from raftkafka.storage.lifecycle.loading import (
     finding_logs,
     finding_replaced,
     opening_found,
-    salvaging_log,
     write_generation,
 )
 from raftkafka.storage.lifecycle.removal import LogRemoval
@@ -131,8 +133,12 @@ class LogManager:
         self.verification = LogVerification(
             self._logs, disk=disk, placement=self.placement, observe=self._observe, is_enabled=not unsafe_trust_logs
         )
-        self._repairable: dict[PartitionKey, None] = {}
-        """The logs that were offline at startup. A log that fails later waits for a restart, so a recurring fault cannot fill the disk."""
+        self.damaged: dict[PartitionKey, PartitionLog] = {}
+        """The logs that have holes or need an examination."""
+        self.has_new_damage = False
+        """Whether the damage of any log has changed. The component that repairs logs clears it."""
+        self._without_topic_id: dict[TopicPartition, tuple[LogDirectory, str]] = {}
+        """The directories that have records but no readable topic id. The metadata may show to which topic they belong."""
         self._withdrawing: dict[LogDirectory, None] = {}
         self._unsafe_hide_offline_logs = Rule.REPORT_OFFLINE_REPLICAS in settings.disabled_rules
         self._loading = False
@@ -194,6 +200,7 @@ class LogManager:
             self._in_each(_require_identity)
         self._running.identify()
         self.is_copy = self._running.is_copy
+        self.verification.is_live_copy = self._running.is_copy_of_running_node
         self.verification.was_killed = self._running.is_from_this_boot()
         epochs = list(dict.fromkeys(directory.clean_broker_epoch for directory in self.placement.directories))
         if len(epochs) == 1 and epochs[0] is not None and not self._running.is_copy_of_running_node:
@@ -220,6 +227,7 @@ class LogManager:
         if self._stopping:
             return
         self.moves.remove_superseded(replaced)
+        self._in_each(lambda directory: self._note_without_topic_id(directory, found[directory.path].without_topic_id))
         for directory in list(self.placement.online()):
             yield from self._in_directory(directory, self.moves.restarting_moves(found[directory.path].copies))
         self.verification.begin_recording()
@@ -271,7 +279,8 @@ class LogManager:
             return log
         if self._stopping:  # The clean shutdown marker would vouch for a log that the shutdown neither closes nor flushes.
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, STOPPING)
-        if not is_new and self.verification.recreating(key, topic):
+        if not is_new and self.verification.may_have_had(key):
+            self.verification.recreating(key, topic)
             self.lost = True
         try:
             return self._create_anywhere(key, topic, config, now_ms, directory_id=directory_id, is_new=is_new)
@@ -291,6 +300,7 @@ class LogManager:
                     raise
                 self._directory_failed(directory, str(error))
                 continue
+            log.expected_end_offset = 0 if is_new else self.verification.bounds_of_missing(key).end_offset
             self._add(directory, log)
             if directory_id not in (NO_DIRECTORY_ID, directory.directory_id):
                 self.placement.mark_reassigned(key)
@@ -298,30 +308,37 @@ class LogManager:
                 self.placement.mark_recreated(key)
             return log
 
-    def is_repairable(self, key: PartitionKey) -> bool:
-        """Returns whether a log has been offline since startup, in a directory that is online."""
-        return key in self._repairable and not self._stopping and self.placement.of(key).offline_reason is None
-
-    def salvaging(self, key: PartitionKey) -> Generator[int, None, None]:
-        """Brings a repairable log online with the records that are still readable, in steps. It stays offline if that fails."""
-        del self._repairable[key]
-        corrupt, directory = self._logs[key], self.placement.of(key)
+    def adopting(self, key: PartitionKey, topic: str) -> Generator[int, None, None]:
+        """Opens the directory of a replica that is not new, if that directory has lost its topic id. It takes several steps."""
+        place = TopicPartition(topic, key.partition)
+        directory, name = self._without_topic_id.pop(place, (None, ""))
+        if directory is None or directory.offline_reason is not None or not self.verification.may_have_had(key):
+            return
+        expected = self.verification.expectation(directory, key, place)
+        if expected is None or (expected.may_be_torn and not expected.bounds.end_offset):
+            return  # A power failure may have brought back the directory of an earlier topic with this name.
+        found = FoundLog(directory=directory, name=name, place=place, topic_id=key.topic_id)
         try:
-            log = yield from salvaging_log(self._disk, corrupt, observe=self._observe, disabled_rules=self._settings.disabled_rules)
-            if log.offline_reason is not None or self._stopping or directory.offline_reason is not None:
-                return
-            log.set_durable_before(0)
-            directory.drop(corrupt)
-            self._add(directory, log)
-            self._checkpoints.recovery_point_lowered(log)
+            self._disk.replace_file(f"{found.path}/{PARTITION_METADATA_FILE}", encode_partition_metadata(key.topic_id))
+            yield from self._open_logs(directory, [found], LoadingProgress(self._observe))
         except DiskError as error:
-            self._observe(_offline_event(corrupt, str(error)))
-            return
-        except Exception as error:
-            self.failures.contain(error, part="recovery", log=corrupt.directory)
-            return
-        self._want_flush(log)
-        self._observe(observed("log-salvaged", topic=log.topic, partition=log.partition, end_offset=log.log_end_offset))
+            self._observe(observed("log-ignored", directory=found.path, reason=str(error)))
+        self.lost = self.lost or key in self.verification.incomplete
+
+    def examining(self, log: PartitionLog) -> Generator[int, None, None]:
+        """Examines a damaged log in steps (`damage/examination.py`). The log goes offline if its disk fails."""
+        try:
+            yield from examining(self._disk, log)
+        except DiskError as error:
+            log.failed(error)
+
+    def begin_patch(self, patch: Patch) -> PatchedSegment:
+        """Returns the copy of a segment in which a patch fills a hole."""
+        return PatchedSegment(self._disk, patch)
+
+    def fsync(self, path: str, done: Callable[[DiskError | None], None]) -> None:
+        """Makes a file and its name durable. Calls `done` later, with the error if there was one."""
+        self._flushes.begin(Flush(done=lambda: done(None), failed=done), syncs=[path])
 
     def delete(self, key: PartitionKey, now_ms: int) -> None:
         """Takes a log out of service immediately, and deletes its files after `file.delete.delay.ms`. They stay if the disk fails."""
@@ -348,7 +365,7 @@ class LogManager:
 
     def _take_out(self, key: PartitionKey) -> tuple[PartitionLog, LogDirectory] | None:
         log = self._logs.pop(key, None)
-        self._repairable.pop(key, None)
+        self.damaged.pop(key, None)
         self.moves.forget(key)
         directory = self.placement.get(key)
         self.placement.remove(key)
@@ -432,7 +449,7 @@ class LogManager:
     @property
     def has_pending_work(self) -> bool:
         """Whether there are new outputs since the last `drain`, or a new flush request that may have moved the deadline."""
-        return self._flushes.requested or bool(self._outputs)
+        return self._flushes.requested or self.has_new_damage or bool(self._outputs)
 
     def drain(self) -> list[Persist | ObservedEvent]:
         """Returns and clears the pending effects and events, in order."""
@@ -526,8 +543,13 @@ class LogManager:
         yield from directory.loading_checkpoints(self._disk, self._observe)
         self.verification.read(directory)
         yield from finding_logs(self._disk, directory, found, self._observe, with_generations=self.placement.several)
-        for name in found.without_topic_id:  # Free the name: the log may be in another directory and move here later.
-            self._removal.set_aside(directory, name, name, why="its partition.metadata file has no readable topic id")
+
+    def _note_without_topic_id(self, directory: LogDirectory, places: Mapping[TopicPartition, str]) -> None:
+        for place, name in places.items():
+            if any((log.topic, log.partition) == place for log in self):  # Free the name, because that log may move here later.
+                self._removal.set_aside(directory, name, name, why="its partition.metadata file has no readable topic id")
+            else:
+                self._without_topic_id[place] = (directory, name)
 
     def _open_logs(self, directory: LogDirectory, logs: Sequence[FoundLog], progress: LoadingProgress) -> Generator[int, None, None]:
         for each in logs:
@@ -535,6 +557,7 @@ class LogManager:
                 return
             key = PartitionKey(each.topic_id, each.place.partition)
             self.verification.limit_log_start_offset(directory, key, each.place)
+            expected = self.verification.expectation(directory, key, each.place)
             opening = opening_found(
                 self._disk,
                 each,
@@ -542,24 +565,20 @@ class LogManager:
                 observe=self._observe,
                 disabled_rules=self._settings.disabled_rules,
                 nothing_lost=self.previous_broker_epoch != CLEAN_EPOCH_UNKNOWN,
-                sealed_end_offset=self.verification.sealed_end_offset(directory, key),
-                needs_scan=self.verification.needs_scan(key),
+                expected=expected,
                 before_loss=self._note_data_loss,
             )
-            is_opened = True
             try:
                 log = yield from progress.watch(each, opening)
             except (DiskError, CorruptRecord):
                 raise
             except Exception as error:
                 self.failures.contain(error, part="recovery", log=each.path)
-                log, is_opened = self._offline(each, error), False
+                log = self._offline(each, error)
+            self.verification.verify(directory, log, expected)
             self._add(directory, log)
-            self.verification.verify(directory, log)
             if log.offline_reason is not None and not self._unsafe_hide_offline_logs:
                 self.placement.lost(key)
-                if is_opened:
-                    self._repairable[key] = None
 
     def _offline(self, found: FoundLog, error: Exception) -> PartitionLog:
         """Returns an offline placeholder for a log that failed to open. Its files stay untouched."""
@@ -616,7 +635,8 @@ class LogManager:
         log.on_recovery_point_lowered = self._checkpoints.recovery_point_lowered
         log.on_disk_failure = self._disk_failed
         log.on_corruption = self._log_corrupted
-        self.verification.record(log)
+        log.on_damage = self._damage_changed
+        self._damage_changed(log, None)
 
     def _log_replaced(self, directory: LogDirectory, log: PartitionLog) -> None:
         """Switches to the new log object after a move."""
@@ -661,8 +681,22 @@ class LogManager:
 
     def _report_offline(self, log: PartitionLog, reason: str) -> None:
         """Logs a disk error that took a log offline. `_log_corrupted` logs all other failures."""
-        if not log.is_corrupt:
+        if log.offline_reason is not None and not log.is_corrupt:
             self._observe(_offline_event(log, reason))
+
+    def _damage_changed(self, log: PartitionLog, reason: str | None) -> None:
+        """Reports the damage of a log, or its end, to the operator, to the component that repairs logs and to the next process."""
+        if log is not self._logs.get(log.key):
+            return
+        self.verification.record(log)
+        if reason is not None:
+            self._observe(observed("log-damaged", topic=log.topic, partition=log.partition, reason=reason))
+        if log.damage is not None:
+            self.damaged[log.key] = log
+            self.has_new_damage = True
+        elif self.damaged.pop(log.key, None) is not None:
+            self.has_new_damage = True
+            self._observe(observed("log-repaired", topic=log.topic, partition=log.partition))
 
     def _log_corrupted(self, log: PartitionLog) -> None:
         """Reports a corrupt log to the operator, to the controller and to the next process."""
@@ -717,6 +751,8 @@ class LogManager:
         unsafe_compact_uncommitted = Rule.CLEAN_BELOW_HIGH_WATERMARK in self._settings.disabled_rules
         if unsafe_compact_uncommitted:
             return log.log_end_offset
+        if log.damage is not None and log.damage.availability is not Availability.LOST:
+            return 0  # compaction would close the holes that another replica can still fill
         if log in self.moves:
             return 0  # the copy may already have a record whose tombstone or transaction marker the cleaner would remove
         high_watermark = min(self.high_watermark_of(log.key), log.log_end_offset)

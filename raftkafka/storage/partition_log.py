@@ -5,6 +5,7 @@ Invariants
 - `log_start_offset <= log_end_offset`. Only the last (active) segment is appended to.
 - All records below `recovery_point` are durable, so recovery need not scan them.
 - After a failed disk operation the state of the files is unknown. The log goes offline and rejects all later operations.
+- A read that finds corrupt data fails alone. The log stays online, and `damage/` finds the offsets that it cannot read.
 - `bounds_row` covers an append before the append returns, and is lowered before a file loses records (see `bounds_file.py`).
 
 Sources: Apache Kafka's file formats; KIP-101 (leader epochs), KIP-98 (producer state), KIP-107 (log start offset).
@@ -14,7 +15,7 @@ from __future__ import annotations
 
 import weakref
 import zlib
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Callable, Generator, Iterable, Sequence
 
 import attrs
 
@@ -32,6 +33,7 @@ from raftkafka.storage.batches.validation import checked_batch, read_produced_ba
 from raftkafka.storage.bounds_file import BoundsRow, LogBounds
 from raftkafka.storage.checkpoints import GENERATION_FILE, LEADER_EPOCH_FILE, OFFSET_GAPS_FILE, PARTITION_METADATA_FILE
 from raftkafka.storage.cleaner import swap as cleaner_swap
+from raftkafka.storage.damage.holes import STAND_IN_SEQUENCE, Availability, Hole, LogDamage, LostMarker, is_stand_in, stand_ins
 from raftkafka.storage.flushing import FlushPlan, FlushState
 from raftkafka.storage.index import MAX_RELATIVE_OFFSET, OFFSET_ENTRY_BYTES, AbortedTransaction
 from raftkafka.storage.leader_epochs import LeaderEpochCache
@@ -110,7 +112,12 @@ class PartitionLog:
         self.epochs = LeaderEpochCache(lambda: this_log.log_end_offset)
         self.offline_reason: str | None = None
         self.is_corrupt = False
-        """Whether the log is offline because of its content, rather than because of a disk error or a shutdown."""
+        """Whether the log is offline because a change found invalid data, rather than because of a disk error or a shutdown."""
+        self.damage: LogDamage | None = None
+        self.expected_end_offset = 0
+        """If the log has lost its last records, the offset at which it had ended. It is 0 again once the partition has a leader."""
+        self.lost_markers: Sequence[LostMarker] = ()
+        """The markers that were among those records. Their transactions must end in the same way if this replica becomes the leader."""
         self.bounds_row = BoundsRow()
         self.has_gaps = disk.exists(f"{directory}/{OFFSET_GAPS_FILE}")
         """Whether the log may have offset gaps, because it or a leader's log was compacted."""
@@ -125,7 +132,10 @@ class PartitionLog:
         """Called when a failed disk operation has taken the log offline."""
         self.on_corruption: Callable[[PartitionLog], None] | None = None
         """Called when any other failure has taken the log offline."""
+        self.on_damage: Callable[[PartitionLog, str | None], None] | None = None
+        """Called with the reason when a read has found corrupt data, and with None when `damage` has changed in another way."""
         self.decisions = STANDARD_DECISIONS
+        self._unsafe_hide_damage = Rule.REPORT_OFFLINE_REPLICAS in disabled_rules
         self._unsafe_keep_max_timestamp = Rule.SET_MAX_TIMESTAMP in disabled_rules
         self._unsafe_skip_producer_state = Rule.REPLICATE_PRODUCER_STATE in disabled_rules
         self._disk = disk
@@ -186,6 +196,91 @@ class PartitionLog:
             if self.on_corruption is not None:
                 self.on_corruption(self)
 
+    # Damage.
+
+    def found_damage(self, reason: str) -> None:
+        """Requests an examination of the whole log, because a read has found corrupt data."""
+        if self._unsafe_hide_damage:
+            self.failed(CorruptRecord(reason))
+        elif self.damage is None or not any(segment.is_suspect for segment in self._segments):
+            self._suspect(self._segments, reason)
+
+    def _suspect(self, segments: Iterable[LogSegment], reason: str | None) -> None:
+        for segment in segments:
+            segment.is_suspect = True
+        self._segments.version += 1
+        self.damage = LogDamage(holes=[] if self.damage is None else self.damage.holes)
+        if self.on_damage is not None:
+            self.on_damage(self, reason)
+
+    def before_patch(self) -> None:
+        """Prepares for a new copy of a segment. Its hole stays unreadable until an examination has indexed the new batches."""
+        assert self.damage is not None
+        self.damage.needs_examination = True
+        self.damage.availability = Availability.UNKNOWN
+        self._remove_checkpoint()
+        self.bounds_row.write(LogBounds(self.log_start_offset, self.bounds.end_offset))
+
+    def examined(self, epochs: Sequence[tuple[int, int]], producers: ProducerStates | None) -> None:
+        """Ends an examination with the state that it has derived. Without `producers`, the present producer state stays."""
+        assert self.damage is not None
+        self.damage.needs_examination = False
+        self.epochs.clear()
+        self.epochs.extend(epochs)
+        if producers is not None:
+            self.producers = producers
+            self._recall_before = None
+        self._remove_checkpoint()
+        self._has_changed = True
+        self._flush.rolled(0)  # The indexes and snapshots of every segment may have changed.
+        self._want_flush()
+        self.bounds_row.write(self.bounds)
+        self.holes_changed()
+
+    def holes_changed(self) -> None:
+        """Updates `damage` from the holes of the segments, and ends it if there are none."""
+        damage = self.damage
+        if damage is None:
+            return
+        holes = (hole for segment in self._segments for hole in segment.holes)
+        damage.set_holes(holes, start_offset=self.log_start_offset, end_offset=self.log_end_offset)
+        if not damage.holes and not damage.needs_examination:
+            self.damage = None
+        if self.on_damage is not None:
+            self.on_damage(self, None)
+
+    def accept_end(self, *, leader_epoch: int | None) -> None:
+        """Forgets the records that the log has lost at its end, because the partition has a leader again.
+
+        `leader_epoch` is None if another replica leads, from which this log gets the lost markers.
+        """
+        self._check_online()
+        markers, self.lost_markers = self.lost_markers, ()
+        self.expected_end_offset = 0
+        self.bounds_row.write(self.bounds)
+        if leader_epoch is not None:
+            for marker in markers:
+                self.append_as_leader(marker.encode(), leader_epoch=leader_epoch, wall_ms=marker.timestamp, origin=AppendOrigin.COORDINATOR)
+
+    def earliest_offset(self) -> int:
+        """Returns the first offset for a consumer. If the oldest segments are missing, that is after them, as in Apache Kafka.
+
+        Raises KAFKA_STORAGE_ERROR while a live replica may have those segments.
+        """
+        return self.log_start_offset if self.damage is None else self.damage.earliest_offset(self.log_start_offset)
+
+    def _read_hole(self, damage: LogDamage, hole: Hole, *, start_offset: int, end_offset: int, is_for_follower: bool) -> LogRead:
+        """Returns what stands for a hole, or raises KAFKA_STORAGE_ERROR if the reader must wait for its records."""
+        if damage.may_skip(hole, log_start_offset=self.log_start_offset, is_for_follower=is_for_follower):
+            end_offset = min(end_offset, hole.end_offset)
+            data = stand_ins(hole, self.epochs, start_offset=start_offset, end_offset=end_offset)
+            return LogRead((data,), len(data), end_offset)
+        if damage.availability is Availability.UNKNOWN or not hole.has_intact_headers or end_offset < hole.end_offset:
+            raise hole.unavailable()
+        # Apache Kafka sends corrupt batches too. The consumer sees the wrong checksum, and decides whether to wait.
+        data = self._segments.at(hole.start_offset).read_bytes(hole.position, hole.end_position - hole.position)
+        return LogRead((data,), len(data), hole.end_offset)
+
     # State.
 
     @property
@@ -207,7 +302,9 @@ class PartitionLog:
         """The offsets and sizes that the next process must find."""
         sealed_end_offset = self._segments.active.base_offset
         sealed_bytes = self._segments.bytes_between(start_offset=self.log_start_offset, end_offset=sealed_end_offset)
-        return LogBounds(self.log_start_offset, self.log_end_offset, sealed_end_offset, sealed_bytes)
+        end_offset = max(self.log_end_offset, self.expected_end_offset)
+        index_checksum = self._segments.index_checksum(self.log_start_offset)
+        return LogBounds(self.log_start_offset, end_offset, sealed_end_offset, sealed_bytes, index_checksum)
 
     @property
     def needs_close(self) -> bool:
@@ -219,7 +316,7 @@ class PartitionLog:
         segment = self._segments.at(self.log_start_offset)
         if segment.next_offset <= self.log_start_offset:
             return self.log_start_offset
-        with _OfflineOnFailure(self):
+        with _DamagedOnFailure(self):
             return min(segment.find(self.log_start_offset)[1], self.log_start_offset)
 
     def latest_epoch(self) -> int:
@@ -334,11 +431,21 @@ class PartitionLog:
 
     # Reading.
 
-    def read(self, start_offset: int, *, max_bytes: int, end_offset: int | None = None, at_least_one_batch: bool = True) -> LogRead:
+    def read(
+        self,
+        start_offset: int,
+        *,
+        max_bytes: int,
+        end_offset: int | None = None,
+        at_least_one_batch: bool = True,
+        is_for_follower: bool = False,
+    ) -> LogRead:
         """Reads complete batches, from the one that contains `start_offset` up to but excluding the one that contains `end_offset`.
 
         Returns at most `max_bytes`, or one larger batch if `at_least_one_batch` is set. All batches come from one segment, and the caller
         continues at `next_offset`. Raises OFFSET_OUT_OF_RANGE if `start_offset` is outside the log.
+
+        A read ends before a hole. `damage/holes.py` says what a read in a hole returns.
         """
         if not self.log_start_offset <= start_offset <= self.log_end_offset:
             raise ApiError(
@@ -353,29 +460,36 @@ class PartitionLog:
         if start_offset < segment.base_offset:
             segment = self._segments.at(start_offset)
         try:
+            if self.damage is not None:
+                hole = next((hole for hole in self.damage.holes if hole.end_offset > start_offset), None)
+                if hole is not None and hole.start_offset <= start_offset:
+                    return self._read_hole(self.damage, hole, start_offset=start_offset, end_offset=end, is_for_follower=is_for_follower)
+                end = end if hole is None else min(end, hole.start_offset)
             data, next_offset = segment.read(start_offset, end_offset=end, max_bytes=max_bytes, at_least_one_batch=at_least_one_batch)
-        except (DiskError, CorruptRecord) as error:  # `_OfflineOnFailure` inlined, which saves three calls per fetch.
-            self.failed(error)
-            raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, str(error)) from error
+        except (DiskError, CorruptRecord):  # Entering the context only here saves three calls per fetch.
+            with _DamagedOnFailure(self):
+                raise
         if not data:
             return LogRead((), 0, start_offset)
         return LogRead((data,), len(data), next_offset)
 
     def verify_batch(self, offset: int) -> None:
-        """Takes the log offline and raises KAFKA_STORAGE_ERROR if the batch at `offset` is corrupt. `read` may not notice that."""
-        with _OfflineOnFailure(self):
+        """Requests an examination and raises KAFKA_STORAGE_ERROR if the batch at `offset` is corrupt. `read` may not notice that."""
+        if self.damage is not None and self.damage.hole_at(offset) is not None:
+            return
+        with _DamagedOnFailure(self):
             self._segments.at(offset).verify_batch(offset, may_have_gaps=self.has_gaps)
 
     def offset_for_timestamp(self, timestamp: int) -> tuple[int, int] | None:
         """Returns the (timestamp, offset) of the first record whose timestamp is at least `timestamp`, or None."""
         self._check_online()
-        with _OfflineOnFailure(self):
+        with _DamagedOnFailure(self):
             return self._segments.offset_for_timestamp(timestamp, self.log_start_offset)
 
     def offset_of_max_timestamp(self) -> tuple[int, int] | None:
         """Returns the (timestamp, offset) of the first record with the max timestamp, or None if the log is empty."""
         self._check_online()
-        with _OfflineOnFailure(self):
+        with _DamagedOnFailure(self):
             return self._segments.offset_of_max_timestamp(self.log_start_offset)
 
     def last_stable_offset(self, high_watermark: int) -> int:
@@ -424,6 +538,7 @@ class PartitionLog:
             producer_snapshots.delete_after(self._disk, self.directory, self.log_end_offset)
             if self.producers.last_change_offset >= self.log_end_offset:
                 self.reload_producers()
+        self.holes_changed()
         self._flush.truncated(self._segments.active.base_offset)
         self._want_flush()
         return True
@@ -445,6 +560,7 @@ class PartitionLog:
             self.epochs.clear()
             self.producers.clear()
             producer_snapshots.delete_all(self._disk, self.directory)
+        self.holes_changed()
         self._flush.truncated(offset)
         self._want_flush()
 
@@ -459,6 +575,7 @@ class PartitionLog:
         self.log_start_offset = offset
         self.bounds_row.write(self.bounds)
         self.epochs.truncate_from_start(offset)
+        self.holes_changed()
         return True
 
     def retention(self, wall_ms: int, high_watermark: int) -> int:
@@ -477,8 +594,8 @@ class PartitionLog:
         count = self._segments.expired(self.config, wall_ms=wall_ms, high_watermark=high_watermark, log_start_offset=self.log_start_offset)
         if count == 0:
             return 0
+        self._recall_batches()  # Look the batches up before their segments are removed.
         with _OfflineOnFailure(self):
-            self._recall_batches()  # Look the batches up before their segments are removed.
             if count == len(self._segments):
                 self.roll()
                 self._segments.active.create_file()  # Only this file tells the next startup where the log continues.
@@ -525,6 +642,7 @@ class PartitionLog:
             self.bounds_row.write(self.bounds)
             for segment in old[1:]:
                 producer_snapshots.delete(self._disk, self.directory, segment.base_offset)
+        self.holes_changed()
         return cleaned
 
     # Durability.
@@ -630,9 +748,10 @@ class PartitionLog:
 
     def _recall_batches(self) -> None:
         """Restores the recent batches that the snapshot omits, because a producer may retry any batch that it has in flight."""
-        end_offset, self._recall_before = self._recall_before, None
-        if end_offset is not None:
-            self.producers.recall(recalled_batches(self._segments, end_offset))
+        if self._recall_before is not None:
+            with _DamagedOnFailure(self):
+                self.producers.recall(recalled_batches(self._segments, self._recall_before))
+            self._recall_before = None
 
     # Internals.
 
@@ -730,6 +849,14 @@ class PartitionLog:
             if header.producer_id >= 0 and not self._unsafe_skip_producer_state:
                 marker = read_end_transaction_marker(portion.data, position) if header.attributes & CONTROL_FLAG else None
                 self._note_producer(header, extent, marker)
+            if header.base_sequence == STAND_IN_SEQUENCE and is_stand_in(header):
+                self._note_stand_in(header)
+
+    def _note_stand_in(self, header: BatchHeader) -> None:
+        """Records the leader's hole as a hole of this log. The examination finds its position."""
+        self._suspect([self._segments.active], None)
+        assert self.damage is not None
+        self.damage.holes.append(Hole(start_offset=header.base_offset, end_offset=header.next_offset, position=0, end_position=0))
 
     def _note_producer(self, header: BatchHeader, extent: Extent, marker: EndTransactionMarker | None) -> None:
         if not header.attributes & CONTROL_FLAG:
@@ -739,8 +866,11 @@ class PartitionLog:
             if aborted is not None:
                 with _OfflineOnFailure(self):
                     self._segments.active.transaction_index.append(aborted)
+                self.bounds_row.write(self.bounds)
 
     def _duplicate(self, known: AppendedBatch, size_bytes: int) -> AppendResult:
+        if self.damage is not None and self.damage.hole_at(known.base_offset) is not None:
+            raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"The first copy of this batch, at offset {known.base_offset}, cannot be read")
         # Like Apache Kafka, this reports the batch's timestamp as the append time, whatever the timestamp type of the topic.
         return AppendResult(
             known.base_offset, known.last_offset, known.timestamp, True, size_bytes, self.log_start_offset, has_producer_id=True
@@ -766,3 +896,15 @@ class _OfflineOnFailure:
         if isinstance(error, DiskError | CorruptRecord):
             self._log.failed(error)
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, str(error)) from error
+
+
+class _DamagedOnFailure(_OfflineOnFailure):
+    """Like `_OfflineOnFailure`, for an operation that only reads. Corruption then leaves the log online, and requests an examination."""
+
+    __slots__ = ()
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: object) -> None:
+        if isinstance(error, CorruptRecord):
+            self._log.found_damage(str(error))
+            raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, str(error)) from error
+        super().__exit__(kind, error, trace)

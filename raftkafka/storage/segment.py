@@ -1,7 +1,7 @@
 """One log segment: a file of batches and its indexes, named after its base offset.
 
 Invariants
-- The file holds complete batches with increasing offsets in [`base_offset`, `next_offset`).
+- Outside its `holes`, the file holds complete batches with increasing offsets in [`base_offset`, `next_offset`).
 - The file is created at the first append and opened on first use, so an idle partition needs neither a file nor a descriptor.
 - `_boundaries` caches the file positions of the batch boundaries of recent appends and reads, by offset. So a sequential reader needs only
   one dictionary lookup and one read.
@@ -19,6 +19,7 @@ from typing import NamedTuple
 from raftkafka.base.disk import Buffer, Disk, DiskFile
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.storage.batches.times import TimedRecord, latest_record, timed_records, with_max_timestamp
+from raftkafka.storage.damage.holes import Hole
 from raftkafka.storage.index import MAX_RELATIVE_OFFSET, OffsetIndex, TimeIndex, TransactionIndex
 from raftkafka.storage.record_batch import (
     HEADER,
@@ -52,6 +53,15 @@ class Extent(NamedTuple):
     max_timestamp: int
 
 
+class IndexEntry(NamedTuple):
+    """An entry of the offset index, and the entry of the time index for the same batch."""
+
+    last_offset: int
+    position: int
+    max_timestamp: int
+    max_timestamp_offset: int
+
+
 class SegmentRead(NamedTuple):
     """Complete batches, and the offset after the last one."""
 
@@ -77,6 +87,8 @@ class LogSegment:
         "_unverified_start",
         "base_offset",
         "first_timestamp",
+        "holes",
+        "is_suspect",
         "log_path",
         "max_timestamp",
         "max_timestamp_offset",
@@ -104,6 +116,10 @@ class LogSegment:
         self.base_offset = base_offset
         self.next_offset = base_offset
         self.size_bytes = 0
+        self.holes: Sequence[Hole] = ()
+        """The parts of the segment that cannot be read, in order. Lookups and reads pass over them."""
+        self.is_suspect = False
+        """Whether the segment may have other holes, and needs a scan."""
         self.first_timestamp = NO_TIMESTAMP
         self.max_timestamp = NO_TIMESTAMP
         self.max_timestamp_offset = base_offset
@@ -157,6 +173,12 @@ class LogSegment:
         """Reads batches from the one that contains (or follows) `start_offset` up to but excluding the one that contains `end_offset`."""
         position, _ = self._locate(start_offset)
         limit, next_offset = (self.size_bytes, self.next_offset) if end_offset >= self.next_offset else self._locate(end_offset)
+        for hole in self.holes:
+            if hole.position == position and hole.end_offset <= start_offset:
+                position = hole.end_position
+            elif position <= hole.position <= limit and start_offset <= hole.start_offset:
+                limit, next_offset = hole.position, hole.start_offset
+                break
         length = limit - position
         if length <= 0:
             return SegmentRead(b"", next_offset)
@@ -196,6 +218,9 @@ class LogSegment:
             if header.base_offset + header.last_offset_delta >= offset:
                 return position, header
             end = position + header.batch_length + LENGTH_OVERHEAD
+        for hole in self.holes:
+            if hole.position == end:
+                end = hole.end_position
         if end != self.size_bytes or 0 < indexed == end:
             raise CorruptRecord(f"{self.log_path}: the search for offset {offset} ends at position {end} of {self.size_bytes}")
         return end, None
@@ -210,9 +235,13 @@ class LogSegment:
                 raise CorruptRecord(f"{self.log_path}: the batch at position {position} has offset {header.base_offset}, not {offset}")
 
     def verified_end_offset(self) -> int:
-        """Returns the end offset of the last batch. Raises `CorruptRecord` if the file does not end with that batch."""
+        """Returns the end offset of the last batch. Raises `CorruptRecord` if the file does not end with that batch, or if the time index
+        would let retention delete that batch too early.
+        """
         end_offset, end = self.base_offset, 0
-        for position, header in self._headers(self.offset_index.last_position()):
+        for position, header in self.walk(self.offset_index.last_position()):
+            if header.max_timestamp > self.max_timestamp:
+                raise CorruptRecord(f"{self._time_index.path} ends before the timestamp {header.max_timestamp}")
             end_offset, end = header.next_offset, position + header.size_bytes
         if end != self.size_bytes:
             raise CorruptRecord(f"{self.log_path}: the batches end at {end}, the file at {self.size_bytes}")
@@ -228,10 +257,30 @@ class LogSegment:
                 header = with_max_timestamp(header, self.read_batch(start, header))
             yield start, header
 
+    def walk_with_holes(self, position: int = 0) -> Iterator[tuple[int, BatchHeader] | Hole]:
+        """Like `walk`, but also yields each hole from `position` on."""
+        holes = [hole for hole in reversed(self.holes) if hole.end_position >= position]
+        for item in self.walk(position):
+            while holes and holes[-1].position <= item[0]:
+                yield holes.pop()
+            yield item
+        yield from reversed(holes)
+
     def _headers(self, position: int) -> Iterator[tuple[int, BatchHeader]]:
         """Like `walk`, but yields the headers exactly as stored."""
-        while position + HEADER_SIZE <= self.size_bytes:
-            chunk = self._read(position, min(_WALK_CHUNK_BYTES, self.size_bytes - position))
+        return self._headers_around_holes(position) if self.holes else self._headers_until(position, None)
+
+    def _headers_around_holes(self, position: int) -> Iterator[tuple[int, BatchHeader]]:
+        for hole in self.holes:
+            if hole.end_position > position:
+                yield from self._headers_until(position, hole.position)
+                position = hole.end_position
+        yield from self._headers_until(position, None)
+
+    def _headers_until(self, position: int, end_position: int | None) -> Iterator[tuple[int, BatchHeader]]:
+        """Yields the headers up to `end_position`. With None, it also yields those of the batches that are appended meanwhile."""
+        while position + HEADER_SIZE <= (end := self.size_bytes if end_position is None else end_position):
+            chunk = self._read(position, min(_WALK_CHUNK_BYTES, end - position))
             inside = 0
             while inside + HEADER_SIZE <= len(chunk):
                 header = BatchHeader._make(HEADER.unpack_from(chunk, inside))
@@ -291,17 +340,42 @@ class LogSegment:
     def truncate_to(self, offset: int) -> int:
         """Removes the batch that contains `offset` and all later batches. Returns the new end offset."""
         position, base_offset = self.find(offset)
-        if position < self.size_bytes or self.next_offset > offset:
-            if position < self.size_bytes:
+        for hole in reversed(self.holes):  # A segment that is appended to ends with a batch.
+            if hole.position <= position <= hole.end_position:
+                position, base_offset = hole.position, hole.start_offset
+        if position < self.size_bytes or self.next_offset > offset or self.holes:
+            if position < self.size_bytes or self.holes:
                 self.truncate_at_position(position, end_offset=min(offset, base_offset))
             self.next_offset = self._last_batch_end()  # Compaction may have left a gap before the truncation point.
             self._forget_boundaries()
         return self.next_offset
 
     def truncate_at_position(self, position: int, *, end_offset: int) -> None:
-        """Truncates the file at `position`, which is the start of a batch. The segment then ends at `end_offset`."""
-        self._open(create=False).truncate(position)
+        """Truncates the file at `position`, which is the start of a batch or of a hole. The segment then ends at `end_offset`."""
+        self._open(create=bool(self.holes)).truncate(position)
+        self.holes = [hole for hole in self.holes if hole.position < position]
         self._end_at(position, end_offset)
+
+    def load_for_scan(self) -> None:
+        """Loads only the size and the transaction index of a segment that may be damaged. Call `reindex` before any lookup."""
+        self.size_bytes = self._open(create=False).size_bytes
+        self.transaction_index.load()
+
+    def reindex(self, entries: Sequence[IndexEntry], holes: Sequence[Hole], *, end_offset: int) -> None:
+        """Replaces the holes, the offset index and the time index with those that a scan of the whole segment has found."""
+        self.holes = holes
+        self.is_suspect = False
+        self.next_offset = end_offset
+        self._unverified_start = self._unverified_end = 0
+        self._forget_boundaries()
+        self._offset_index.clear()
+        self._time_index.clear()
+        self._indexes_loaded = True
+        for entry in entries:
+            self._offset_index.append(entry.last_offset, entry.position)
+            self._time_index.append(entry.max_timestamp, entry.max_timestamp_offset)
+        self._bytes_since_index_entry = self.size_bytes - self._offset_index.last_position()
+        self._derive_max_timestamp()
 
     def load_beginning(self, position: int, end_offset: int) -> None:
         """Loads the segment up to this position, and leaves the rest for a scan. Raises `CorruptRecord` if no batch ends there."""

@@ -13,6 +13,7 @@ from collections.abc import Iterator, Sequence
 
 from raftkafka.config.topic import LogConfig
 from raftkafka.storage.batches.times import TimedRecord
+from raftkafka.storage.index import combined_checksum
 from raftkafka.storage.record_batch import NO_TIMESTAMP
 from raftkafka.storage.segment import LogSegment
 
@@ -28,7 +29,7 @@ class SegmentList:
         self._bases = [segment.base_offset for segment in segments]
         self.active = self._segments[-1]
         self.version = 0
-        """A counter that increases whenever segments are removed, replaced or truncated."""
+        """A counter that increases whenever segments are removed, replaced, truncated or suspected of damage."""
 
     def __len__(self) -> int:
         return len(self._segments)
@@ -46,6 +47,10 @@ class SegmentList:
     def bytes_between(self, *, start_offset: int, end_offset: int) -> int:
         """Returns the size of the segments from the one whose range includes `start_offset`, up to those that start at `end_offset`."""
         return sum(segment.size_bytes for segment in self.from_offset(start_offset) if segment.base_offset < end_offset)
+
+    def index_checksum(self, start_offset: int) -> int:
+        """Returns the checksum of the transaction indexes of the segment whose range includes `start_offset`, and of all later ones."""
+        return combined_checksum(segment.transaction_index.checksum for segment in self.from_offset(start_offset))
 
     def at(self, offset: int) -> LogSegment:
         """Returns the segment that contains `offset`, or the next one with records if compaction left a gap there."""
@@ -116,6 +121,14 @@ class SegmentList:
         assert old[-1] is not self.active
         self._segments[first : first + len(old)] = [cleaned]
         self._bases[first : first + len(old)] = [cleaned.base_offset]
+
+    def insert(self, segment: LogSegment) -> None:
+        """Adds a segment before the active one, at the place of its base offset."""
+        self.version += 1
+        index = bisect_right(self._bases, segment.base_offset)
+        assert index < len(self._segments)
+        self._segments.insert(index, segment)
+        self._bases.insert(index, segment.base_offset)
 
     def take_first(self, count: int) -> list[LogSegment]:
         """Removes and returns the oldest segments, without touching their files."""

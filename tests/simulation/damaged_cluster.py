@@ -5,17 +5,19 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Iterable, Mapping
 
-from raftkafka.base.errors import ApiError
+from raftkafka.base.errors import ApiError, CorruptRecord
 from raftkafka.base.ids import PartitionKey
 from raftkafka.broker.components import Components
 from raftkafka.metadata.topics import PartitionRegistration
 from raftkafka.protocol.messages.create_topics import CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
+from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest
 from raftkafka.simulation.cluster import SimCluster
 from raftkafka.simulation.cluster_queries import all_brokers_are_unfenced, controller_of, newest_image, running_nodes
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.machine import Machine
 from raftkafka.simulation.world import World
 from raftkafka.storage.checkpoints import encode_leader_epochs
+from raftkafka.storage.damage.holes import Availability
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import HEADER_SIZE, Record, batches, build_batch, decode_records
 
@@ -74,11 +76,14 @@ class DamagedCluster:
         assert self.world.run_until(condition, timeout_ms=TIMEOUT_MS), "\n".join(self.lines[-40:])
 
     def wait_until_healthy(self) -> None:
-        """Waits until every node serves, and knows that all replicas are in sync."""
+        """Waits until every node serves, and knows that all replicas are in sync, and has filled the holes that it can fill."""
 
         def is_healthy(components: Components) -> bool:
             partition = components.services.image.partition(self.key)
             is_in_service = components.lifecycle is not None and components.lifecycle.is_in_service
+            log = components.logs.get(self.key)
+            if log is not None and log.damage is not None and log.damage.availability is not Availability.LOST:
+                return False
             return is_in_service and partition is not None and len(partition.isr) == len(partition.replicas)
 
         self.wait(lambda: all(is_healthy(node.components) for _, node in running_nodes(self.world)))
@@ -105,15 +110,31 @@ class DamagedCluster:
         return found
 
     def read_and_report(self, node_id: int) -> bool:
-        """Reads a replica, and lets its node act on what it found. Returns whether the log is still online."""
+        """Reads a replica, and lets its node act on what it found. Returns whether the read has succeeded."""
+        has_succeeded = False
 
         def read(now_ms: int) -> None:
+            nonlocal has_succeeded
             with contextlib.suppress(ApiError):
                 self.values(node_id)
+                has_succeeded = True
 
         self._deliver(node_id, read)
         self.world.run_for(500)
-        return self.log(node_id).offline_reason is None
+        return has_succeeded
+
+    def take_offline(self, node_id: int) -> None:
+        """Takes a log offline, as invalid data does that a truncation finds."""
+        self._deliver(node_id, lambda now_ms: self.log(node_id).failed(CorruptRecord("a truncation has found invalid data")))
+        self.world.run_for(500)
+
+    def elect_uncleanly(self) -> None:
+        """Gives the operator's consent to the loss of records."""
+        request = ElectLeadersRequest(election_type=1, topic_partitions=None, timeout_ms=1_000)
+        node_id = int((controller_of(self.world) or "").removeprefix("n"))
+        controller = self.components(node_id).controller
+        assert controller is not None
+        self._deliver(node_id, lambda now_ms: controller.handle(request, lambda reply: None, now_ms))
 
     def kill(self, node_ids: Iterable[int]) -> None:
         for node_id in node_ids:

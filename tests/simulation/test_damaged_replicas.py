@@ -6,8 +6,7 @@ import pytest
 
 from raftkafka.base.ids import NO_NODE
 from raftkafka.base.rules import BROKEN_RULES_KEY, Rule
-from raftkafka.storage.record_batch import HEADER_SIZE
-from tests.simulation.damaged_cluster import DAMAGES, DIRECTORY, NODES, VALUES, DamagedCluster, overwrite
+from tests.simulation.damaged_cluster import DAMAGES, NODES, VALUES, DamagedCluster
 
 pytestmark = pytest.mark.slow
 
@@ -16,12 +15,10 @@ SHORT_LOGS = ["directory removed", "last batch removed"]
 
 
 def assert_recovers(cluster: DamagedCluster, values: list[bytes] = VALUES) -> None:
-    """Asserts that all replicas end up with the records. Node 1 is restarted if only a read finds its damage."""
+    """Asserts that all replicas end up with the records. Some damage of node 1 is found only by a read."""
     cluster.wait_until_healthy()
-    if not cluster.read_and_report(1):
-        cluster.stop([1])
-        cluster.start(1)
-        cluster.wait_until_healthy()
+    cluster.read_and_report(1)
+    cluster.wait_until_healthy()
     for node_id in cluster.partition.replicas:
         assert cluster.values(node_id) == values
 
@@ -126,10 +123,27 @@ def test_segment_is_missing_from_a_log_that_may_have_gaps() -> None:
 
 @pytest.mark.parametrize("node_id", [1, 2], ids=["leader", "follower"])
 @pytest.mark.parametrize("damage", ["first segment zeroed", "last batch removed"])
-def test_log_that_goes_offline_is_reported_and_copied_again_after_a_restart(node_id: int, damage: str) -> None:
+def test_running_replica_fills_its_hole_without_a_restart_or_an_election(node_id: int, damage: str) -> None:
     cluster = DamagedCluster()
+    before = cluster.partition
     DAMAGES[damage](cluster.machine(node_id).disk)
     assert not cluster.read_and_report(node_id)
+    assert cluster.values(node_id) == VALUES
+    assert cluster.partition == before
+    assert cluster.has_logged(node_id, "log-damaged") and cluster.has_logged(node_id, "log-repaired")
+    cluster.produce(b"new")
+
+    cluster.kill([node_id])
+    cluster.start(node_id)
+    assert_recovers(cluster, [*VALUES, b"new"])
+    assert not cluster.has_logged(node_id, "log-rescanned")
+
+
+@pytest.mark.parametrize("node_id", [1, 2], ids=["leader", "follower"])
+def test_log_that_goes_offline_is_reported_and_returns_after_a_restart(node_id: int) -> None:
+    cluster = DamagedCluster()
+    DAMAGES["first segment zeroed"](cluster.machine(node_id).disk)
+    cluster.take_offline(node_id)
     partition = cluster.partition
     assert partition.leader != NO_NODE and node_id not in (partition.leader, *partition.isr, *partition.elr)
     assert cluster.components(3).services.offline_replicas(partition, NODES) == [node_id]
@@ -148,8 +162,7 @@ def test_log_that_goes_offline_is_reported_and_copied_again_after_a_restart(node
 def test_disk_is_replaced_after_a_log_was_offline(replicas: tuple[int, ...], node_id: int) -> None:
     """The offline log makes the metadata name every replica's directory. The new disk has another id, and gets its logs in steps."""
     cluster = DamagedCluster(replicas, older_topics=30)
-    DAMAGES["first segment zeroed"](cluster.machine(1).disk)
-    assert not cluster.read_and_report(1)
+    cluster.take_offline(1)
     cluster.stop([1])
     cluster.start(1)
     cluster.wait_until_healthy()
@@ -172,17 +185,6 @@ def test_removing_the_directory_repairs_a_corrupt_record_that_no_read_has_found(
     assert cluster.values(1) == VALUES
 
 
-def test_corrupt_log_is_kept_when_it_is_replaced() -> None:
-    cluster = DamagedCluster()
-    cluster.stop([1])
-    disk = cluster.machine(1).disk
-    DAMAGES["first segment zeroed"](disk)
-    cluster.start(1)
-    assert_recovers(cluster)
-    (stray,) = (name for name in disk.list_dir("data") if name.endswith("-stray"))
-    assert VALUES[-1] in disk.stored_bytes(f"data/{stray}/{8:020}.log")
-
-
 def test_leader_finds_the_corrupt_record_that_a_follower_keeps_rejecting() -> None:
     cluster = DamagedCluster()
     cluster.stop([3])
@@ -191,7 +193,7 @@ def test_leader_finds_the_corrupt_record_that_a_follower_keeps_rejecting() -> No
     path = cluster.log(1).segments.active.log_path
     disk.overwrite_externally(path, len(disk.stored_bytes(path)) - 2, b"?")
     cluster.start(3)
-    cluster.wait(lambda: cluster.partition.isr == (2, 3))
+    cluster.wait(lambda: 3 in cluster.partition.isr)
     assert cluster.values(3) == [*VALUES, b"record-12"]
 
 
@@ -204,8 +206,10 @@ def test_leader_finds_the_corrupt_record_that_a_follower_keeps_rejecting() -> No
         ("first segment removed", VALUES[4:]),
         ("middle segment removed", VALUES[:4] + VALUES[8:]),
         ("first segment zeroed", VALUES[4:]),
-        ("header zeroed", VALUES[:5] + VALUES[8:]),
-        ("record corrupt", VALUES[:1] + VALUES[4:]),
+        ("header zeroed", VALUES[:5] + VALUES[6:]),
+        ("record corrupt", VALUES[:1] + VALUES[2:]),
+        ("partition.metadata removed", VALUES),
+        ("partition.metadata corrupt", VALUES),
     ],
 )
 @pytest.mark.parametrize("is_graceful", [False, True], ids=["killed", "stopped"])
@@ -215,23 +219,12 @@ def test_only_replica_comes_back_with_what_it_has_and_says_so(damage: str, kept:
     DAMAGES[damage](cluster.machine(1).disk)
     cluster.start(1)
     assert_recovers(cluster, kept)
-    assert cluster.has_logged(1, "log-incomplete") or cluster.has_logged(1, "log-salvaged")
+    assert any(cluster.has_logged(1, event) for event in ("log-incomplete", "records-lost", "log-ignored"))
     cluster.produce(b"new")
     for end in (cluster.kill, cluster.stop):
         end([1])
         cluster.start(1)
         assert_recovers(cluster, [*kept, b"new"])
-
-
-def test_salvage_keeps_the_bytes_that_it_removes_from_a_segment() -> None:
-    cluster = DamagedCluster((1,), min_isr=1)
-    cluster.stop([1])
-    disk = cluster.machine(1).disk
-    overwrite(1, batch=1, position=0, data=bytes(HEADER_SIZE))(disk)
-    cluster.start(1)
-    cluster.wait_until_healthy()
-    (path,) = (path for path in disk.files_in(DIRECTORY) if path.endswith(".corrupt"))
-    assert all(value in disk.stored_bytes(path) for value in VALUES[5:8])
 
 
 def test_without_verification_the_intact_replica_loses_its_records() -> None:

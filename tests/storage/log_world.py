@@ -11,6 +11,7 @@ from raftkafka.base.observed import ObservedEvent
 from raftkafka.base.scheduler import run_to_completion
 from raftkafka.config.topic import LogConfig
 from raftkafka.simulation.disk import SimDisk
+from raftkafka.storage.damage.holes import Availability
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.partition_log import AppendResult, PartitionLog
 from raftkafka.storage.producers import AppendOrigin
@@ -126,6 +127,20 @@ class LogWorld:
         self.disk.kill()
         self.manager = self._new_manager()
         self.log = self.manager.create(KEY, "events", self.config, 0)
+
+    def reboot(self) -> None:
+        """Restarts after a power failure that has left every file as it is now, so that a test can tear the files itself."""
+        for directory in ("data", DIRECTORY):
+            self.disk.persist(Persist(0, syncs=tuple(self.disk.files_in(directory))))
+        self.power_failure(0)
+
+    def give_up_holes(self) -> list[tuple[int, int]]:
+        """Examines the log, and lets readers skip its holes, as on a partition's only replica. Returns their offset ranges."""
+        run_to_completion(self.manager.examining(self.log))
+        if self.log.damage is None:
+            return []
+        self.log.damage.availability = Availability.LOST
+        return [(hole.start_offset, hole.end_offset) for hole in self.log.damage.holes]
 
     def power_failure(self, seed: int) -> None:
         """Simulates a power failure, which may lose unflushed data, and restarts."""

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from raftkafka.base.errors import ApiError
-from raftkafka.base.ids import LOST_DIRECTORY_ID, PartitionKey
+from raftkafka.base.ids import PartitionKey
 from raftkafka.server.disk import PosixDisk
 from raftkafka.storage.bounds_file import BOUNDS_FILE, MIN_ROWS, BoundsFile, LogBounds, LogState, RecordedLog, read_bounds
 from raftkafka.storage.checkpoints import LOG_START_OFFSET_FILE
@@ -75,7 +75,7 @@ def test_only_an_empty_log_may_vanish_in_a_power_failure_after_a_clean_shutdown(
 
 
 @pytest.mark.parametrize("was_restarted", [True, False])
-def test_late_start_after_a_power_failure_is_corrupt_unless_the_broker_restarted_the_log(was_restarted: bool) -> None:
+def test_late_start_after_a_power_failure_is_a_hole_unless_the_broker_restarted_the_log(was_restarted: bool) -> None:
     """The power failure has kept the checkpoint of the recovery point, but not that of the log start offset."""
     world = LogWorld()
     if was_restarted:
@@ -90,7 +90,7 @@ def test_late_start_after_a_power_failure_is_corrupt_unless_the_broker_restarted
     manager = LogManager(disk=world.disk, log_dirs=["data"])
     manager.load(0)
     (log,) = manager
-    assert log.is_corrupt == (not was_restarted)
+    assert (log.damage is None) == was_restarted
 
 
 def test_batch_from_before_the_restart_is_verified_when_it_is_read() -> None:
@@ -101,7 +101,8 @@ def test_batch_from_before_the_restart_is_verified_when_it_is_read() -> None:
     assert world.log.offline_reason is None
     with pytest.raises(ApiError, match="wrong checksum"):
         world.values()
-    assert world.manager.placement.assignment(KEY) == LOST_DIRECTORY_ID
+    assert list(world.manager.damaged) == [KEY]
+    assert world.give_up_holes() == [(0, 1)]
 
 
 def test_corrupt_segment_that_the_cleaner_finds_is_reported() -> None:
@@ -110,5 +111,5 @@ def test_corrupt_segment_that_the_cleaner_finds_is_reported() -> None:
         world.append((b"key", b"value-%d" % number))
     world.disk.flip_bit(world.log.segments[0].log_path, HEADER_SIZE + 8)
     world.clean()
-    assert world.manager.placement.assignment(world.log.key) == LOST_DIRECTORY_ID
-    assert "log-offline" in [event.kind for event in world.observed]
+    assert list(world.manager.damaged) == [world.log.key]
+    assert "log-damaged" in [event.kind for event in world.observed]

@@ -106,7 +106,7 @@ def test_compaction_works_with_any_stored_batch(names: list[str], more: list[str
     world = CompactWorld(SMALL_COMPACTED)
     copy(world, names)
     copy(world, more)
-    world.append((b"key", b"last"))
+    world.append((b"key", b"last"), epoch=1)
     world.log.roll()
     world.clean()
     assert not [event for event in world.observed if event.kind == "log-not-cleaned"]

@@ -22,8 +22,8 @@ def filled(count: int = 40) -> LogWorld:
     return world
 
 
-def expected(count: int) -> list[bytes]:
-    return [b"value-%d" % index for index in range(count)]
+def expected(count: int, *, without: Sequence[int] = ()) -> list[bytes]:
+    return [b"value-%d" % index for index in range(count) if index not in without]
 
 
 def state(world: LogWorld) -> tuple[object, ...]:
@@ -68,7 +68,7 @@ def test_torn_tail_is_truncated_and_reported() -> None:
     path = world.log.segments[-1].log_path
     file = world.disk.open(path)
     file.append([world.log.read(39, max_bytes=1).records[0][:50], bytes(100)])
-    world.restart()
+    world.reboot()
     assert world.values() == expected(40)
     assert [event.kind for event in world.observed] == ["log-tail-truncated"]
     assert world.disk.open(path).size_bytes == world.log.segments[-1].size_bytes
@@ -77,7 +77,7 @@ def test_torn_tail_is_truncated_and_reported() -> None:
 def test_corrupt_last_batch_is_truncated() -> None:
     world = filled()
     world.disk.flip_bit(world.log.segments[-1].log_path, world.log.segments[-1].size_bytes - 1)
-    world.restart()
+    world.reboot()
     assert world.values() == expected(39)
 
 
@@ -86,27 +86,30 @@ def test_corruption_above_the_recovery_point_is_truncated() -> None:
     world = filled()
     segment = world.log.segments[-1]
     world.disk.flip_bit(segment.log_path, 70)
-    world.restart()
+    world.reboot()
     assert world.log.offline_reason is None
     assert world.values() == expected(segment.base_offset)
-    assert [event.kind for event in world.observed] == ["log-tail-truncated", "log-incomplete"]
+    assert [event.kind for event in world.observed] == ["log-tail-truncated"]
     assert world.append(b"again", epoch=3).base_offset == segment.base_offset
 
 
-def test_corruption_below_the_recovery_point_takes_the_log_offline() -> None:
+@pytest.mark.parametrize("has_rebooted", [False, True])
+def test_corruption_that_no_crash_explains_costs_only_the_corrupt_batch(has_rebooted: bool) -> None:
+    """After a reboot, that holds below the recovery point. A kill explains no corruption at all."""
     world = filled()
-    world.flush()
+    if has_rebooted:
+        world.flush()
     segment = world.log.segments[-1]
-    path, size = segment.log_path, segment.size_bytes
-    world.disk.flip_bit(path, 70)
-    world.restart()
-    assert world.log.offline_reason is not None
-    assert [event.kind for event in world.observed] == ["log-offline"]
-    assert len(world.disk.read_file(path)) == size
-    for action in (lambda: world.append(b"x"), lambda: world.log.read(0, max_bytes=10), lambda: world.log.truncate_to(0)):
-        with pytest.raises(ApiError) as caught:
-            action()
-        assert caught.value.code is ErrorCode.KAFKA_STORAGE_ERROR
+    world.disk.flip_bit(segment.log_path, 70)
+    damaged = world.disk.read_file(segment.log_path)
+    world.reboot() if has_rebooted else world.restart()
+    assert world.disk.read_file(segment.log_path) == damaged
+    with pytest.raises(ApiError) as caught:
+        world.values()
+    assert caught.value.code is ErrorCode.KAFKA_STORAGE_ERROR
+    assert world.give_up_holes() == [(segment.base_offset, segment.base_offset + 1)]
+    assert world.values() == expected(40, without=[segment.base_offset])
+    assert world.append(b"next", epoch=3).base_offset == 40
 
 
 def test_last_batch_with_a_corrupt_base_offset_is_truncated() -> None:
@@ -119,7 +122,7 @@ def test_last_batch_with_a_corrupt_base_offset_is_truncated() -> None:
     world.restart()
     assert world.log.log_end_offset == 9
     assert world.values() == expected(9)
-    assert [event.kind for event in world.observed] == ["log-tail-truncated", "log-incomplete"]
+    assert [event.kind for event in world.observed] == ["log-rescanned", "log-tail-truncated", "log-incomplete"]
 
 
 def test_gaps_from_the_leaders_compaction_survive_a_crash() -> None:
@@ -172,23 +175,26 @@ def test_corrupt_base_offset_is_detected_without_the_checksum(index: int, stable
         world.flush()
     position = sum(header.size_bytes for header in world.headers()[:index])
     world.disk.flip_bit(world.log.segments[-1].log_path, position + 5)
-    world.restart()
+    world.reboot()
     if stable:
-        assert world.log.offline_reason is not None
+        assert world.give_up_holes() == [(index, index + 1)]
+        assert world.values() == expected(10, without=[index])
     else:
         assert world.values() == expected(index)
 
 
+@pytest.mark.parametrize("has_rebooted", [False, True])
 @pytest.mark.parametrize("index", [0, 1, 7])
-def test_corrupt_epoch_is_detected_without_the_checksum(index: int) -> None:
+def test_corrupt_epoch_is_detected_without_the_checksum(index: int, has_rebooted: bool) -> None:
     """The corrupt epoch is higher than the next batch's. Recovery must not keep this batch and blame the next one."""
     world = LogWorld(LogConfig(segment_bytes=1 << 20))
     for number in range(10):
         world.append(b"value-%d" % number)
     position = sum(header.size_bytes for header in world.headers()[:index])
     world.disk.flip_bit(world.log.segments[-1].log_path, position + 14)
-    world.restart()
-    assert world.values() == expected(index)
+    world.reboot() if has_rebooted else world.restart()
+    world.give_up_holes()
+    assert world.values() == (expected(index) if has_rebooted else expected(10, without=[index]))
 
 
 def test_torn_end_of_an_earlier_segment_drops_later_segments() -> None:
@@ -204,25 +210,26 @@ def test_torn_end_of_an_earlier_segment_drops_later_segments() -> None:
     assert "log-segment-dropped" in [event.kind for event in world.observed]
 
 
-def test_missing_durable_records_take_the_log_offline() -> None:
+def test_missing_durable_records_are_a_hole() -> None:
     world = filled()
     world.flush()
     third = world.log.segments[2]
     world.disk.open(third.log_path).truncate(third.size_bytes - 10)
     world.disk.delete(f"{DIRECTORY}/leader-epoch-checkpoint")  # so that all segments are scanned
-    world.restart()
-    assert world.log.offline_reason is not None
+    world.reboot()
+    assert world.give_up_holes() == [(third.next_offset - 1, third.next_offset)]
+    assert world.values() == expected(40, without=[third.next_offset - 1])
 
 
 def test_durable_segments_after_a_missing_one_are_not_deleted() -> None:
     world = filled()
     world.flush()
-    lost, last = world.log.segments[2], world.log.segments[-1]
+    lost = world.log.segments[2]
     world.disk.delete(lost.log_path)
     world.disk.delete(f"{DIRECTORY}/leader-epoch-checkpoint")  # so that all segments are scanned
-    world.restart()
-    assert world.log.offline_reason is not None
-    assert world.disk.exists(last.log_path)
+    world.reboot()
+    assert world.give_up_holes() == [(lost.base_offset, lost.next_offset)]
+    assert world.values() == expected(40, without=range(lost.base_offset, lost.next_offset))
 
 
 def test_truncated_segment_restored_by_a_crash_is_dropped() -> None:
@@ -233,7 +240,7 @@ def test_truncated_segment_restored_by_a_crash_is_dropped() -> None:
     world.append(b"another history", epoch=9)
     world.disk.replace_file(stale.log_path, data)
     end = world.log.log_end_offset
-    world.restart()
+    world.reboot()
     assert world.log.log_end_offset == end
     assert world.values()[-1] == b"another history"
 
@@ -250,7 +257,7 @@ def test_new_segment_is_kept_when_a_crash_undoes_an_earlier_truncation() -> None
         world.append(b"new-%d" % index, epoch=7)
     file = world.disk.open(old.log_path)
     file.append([before[file.size_bytes :]])
-    world.restart()
+    world.reboot()
     assert world.values() == [*expected(position), b"new-0", b"new-1", b"new-2"]
     assert world.log.epochs.entries[-1] == (7, position)
 

@@ -73,8 +73,7 @@ def test_data_after_the_checkpoint_is_scanned(world: LogWorld) -> None:
     segment = world.log.segments.active
     world.disk.flip_bit(segment.log_path, segment.size_bytes - 1)
     world.restart()
-    assert world.log.log_end_offset == end_offset - 1
-    assert world.manager.lost
+    assert world.give_up_holes() == [(end_offset - 1, end_offset)]
 
 
 def test_checkpoint_from_another_boot_is_ignored(world: LogWorld) -> None:

@@ -76,10 +76,19 @@ def test_write_that_the_kill_interrupted_is_no_loss() -> None:
     assert (world.manager.previous_broker_epoch, world.log.log_end_offset) == (17, 20)
 
 
+@pytest.mark.parametrize("garbage", [bytes(200), random.Random(1).randbytes(200)], ids=["zeros", "random"])
+def test_garbage_after_the_recorded_end_is_no_loss(garbage: bytes) -> None:
+    world = running()
+    append_to_tail(world, garbage)
+    world.restart()
+    assert (world.manager.previous_broker_epoch, world.log.log_end_offset) == (17, 20)
+
+
 DAMAGES: dict[str, Callable[[LogWorld], None]] = {
-    "zeros at the end": lambda world: append_to_tail(world, bytes(200)),
-    "garbage at the end": lambda world: append_to_tail(world, random.Random(1).randbytes(200)),
-    "a flipped bit in the last batch": lambda world: (truncate_tail(world, 1), append_to_tail(world, b"\xff"))[1],
+    "half of the last batch": lambda world: truncate_tail(world, 40),
+    "garbage instead of the last batch": lambda world: (truncate_tail(world, 70), append_to_tail(world, random.Random(1).randbytes(200)))[
+        1
+    ],
 }
 
 

@@ -1,4 +1,4 @@
-"""DescribeFailures (10002, specific to raftkafka), version 0: returns the unexpected errors that have occurred in this broker.
+"""DescribeFailures (10002, specific to raftkafka), version 0: returns this broker's unexpected errors and its damaged logs.
 
 The API is not advertised, because Kafka clients do not know it. `raftkafka cluster status` sends it to every node.
 """
@@ -10,7 +10,14 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.protocol.api_keys import ApiKey
-from raftkafka.protocol.messages.describe_failures import DescribeFailuresRequest, DescribeFailuresResponse, FailurePlace
+from raftkafka.protocol.messages.describe_failures import (
+    DescribeFailuresRequest,
+    DescribeFailuresResponse,
+    FailurePlace,
+    NotableLog,
+    UnreadableOffsets,
+)
+from raftkafka.storage.damage.holes import LogDamage
 
 API_KEY = ApiKey.DESCRIBE_FAILURES
 
@@ -19,7 +26,33 @@ def handle(services: Services, request: DescribeFailuresRequest, context: Reques
     """Responds with the errors, the most frequent first."""
     failures = services.failures
     places = [FailurePlace(place=each.place, count=each.count, last_error=each.last_error) for each in failures.by_frequency()]
-    respond(DescribeFailuresResponse(count=failures.count, places=places))
+    respond(DescribeFailuresResponse(count=failures.count, places=places, logs=_notable_logs(services)))
+
+
+def _notable_logs(services: Services) -> list[NotableLog]:
+    """Describes the online logs that are damaged, or have no leader."""
+    found = []
+    for key in services.log_reporter.notable_keys():
+        partition = services.replicas.partition(key)
+        if partition is None or partition.log.offline_reason is not None:
+            continue
+        report, damage = services.log_reporter.report(key), partition.log.damage or LogDamage()
+        holes = [
+            UnreadableOffsets(start_offset=max(hole.start_offset, report.start_offset), end_offset=hole.end_offset) for hole in damage.holes
+        ]
+        found.append(
+            NotableLog(
+                topic_id=key.topic_id,
+                partition=key.partition,
+                start_offset=report.start_offset,
+                end_offset=report.end_offset,
+                last_epoch=report.last_epoch,
+                expected_end_offset=report.expected_end_offset,
+                holes=holes,
+                availability=int(damage.availability),
+            )
+        )
+    return found
 
 
 def error_response(request: DescribeFailuresRequest, error: ApiError, version: int) -> DescribeFailuresResponse:

@@ -2,14 +2,14 @@
 
 Invariants
 - Every heartbeat that can unfence the broker lists all its incomplete logs, so the controller learns of them before it can elect one.
-- A log that is offline because of a disk error is not reported. Its records may be intact, so the election must wait for it.
+- A log that is offline is not described. Its records may be intact, so the election must wait for it.
 """
 
 from __future__ import annotations
 
 from collections.abc import Container, Iterable
 
-from raftkafka.base.ids import NodeId, PartitionKey, TopicId
+from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey, TopicId
 from raftkafka.metadata.control_messages import LogReport
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.replication.replica_manager import ReplicaManager
@@ -40,23 +40,37 @@ class LogReporter:
 
     def reports(self) -> tuple[LogReport, ...]:
         """Returns the reports for the next heartbeat."""
-        incomplete = self._logs.verification.incomplete
-        if not incomplete and not self._awaited:
+        incomplete, damaged = self._logs.verification.incomplete, self._logs.damaged
+        if not incomplete and not self._awaited and not damaged:
             return ()
-        return tuple(self._report(key, is_incomplete=key in incomplete) for key in incomplete | self._awaited)
+        to_hand_over = dict.fromkeys(key for key in damaged if self._must_hand_over(key))
+        return tuple(map(self.report, incomplete | self._awaited | to_hand_over))
 
-    def _report(self, key: PartitionKey, *, is_incomplete: bool) -> LogReport:
+    def notable_keys(self) -> list[PartitionKey]:
+        """Returns the partitions whose logs an operator must know about: the damaged ones, and those without a leader."""
+        return [key for key, partition in self._replicas.hosted.items() if partition.leader_id == NO_NODE or key in self._logs.damaged]
+
+    def report(self, key: PartitionKey) -> LogReport:
+        """Describes the log of a partition."""
+        is_incomplete = key in self._logs.verification.incomplete
         partition = self._replicas.partition(key)
-        if partition is None or (partition.log.offline_reason is not None and not partition.log.is_corrupt):
+        if partition is None or partition.log.offline_reason is not None:
             return LogReport(topic_id=key.topic_id, partition=key.partition, is_incomplete=is_incomplete)
         log = partition.log
+        holes = [] if log.damage is None else log.damage.holes
         return LogReport(
             topic_id=key.topic_id,
             partition=key.partition,
             is_incomplete=is_incomplete,
             leader_epoch=partition.leader_epoch,
-            is_corrupt=log.is_corrupt,
             start_offset=log.log_start_offset,
             end_offset=log.log_end_offset,
             last_epoch=log.epochs.epoch_at(log.log_end_offset - 1),
+            expected_end_offset=log.expected_end_offset,
+            unreadable_count=sum(hole.end_offset - max(hole.start_offset, log.log_start_offset) for hole in holes),
+            must_hand_over=self._must_hand_over(key),
         )
+
+    def _must_hand_over(self, key: PartitionKey) -> bool:
+        partition = self._replicas.partition(key)
+        return partition is not None and partition.leader is not None and partition.leader.must_hand_over

@@ -1,11 +1,12 @@
 """DescribeFailures (key 10002), version 0. This API exists only in raftkafka, and is not advertised.
 
-It returns the unexpected exceptions that the receiving broker has contained since it started (`base.failures`).
+It returns the unexpected exceptions that the receiving broker has contained since it started (`base.failures`), and its logs that are
+damaged or have no leader.
 """
 
 from __future__ import annotations
 
-from raftkafka.protocol.schema import INT16, INT64, STRING, array, field, message, struct
+from raftkafka.protocol.schema import INT8, INT16, INT32, INT64, STRING, UUID, array, field, message, struct
 
 
 @message("0", flexible="0+")
@@ -22,8 +23,29 @@ class FailurePlace:
     last_error: str = field(STRING, "0+")
 
 
+@struct
+class UnreadableOffsets:
+    start_offset: int = field(INT64, "0+")
+    end_offset: int = field(INT64, "0+")
+
+
+@struct
+class NotableLog:
+    """A log of the broker. `availability` is a `storage.damage.holes.Availability`, and the offsets are those of a `LogReport`."""
+
+    topic_id: bytes = field(UUID, "0+")
+    partition: int = field(INT32, "0+")
+    start_offset: int = field(INT64, "0+")
+    end_offset: int = field(INT64, "0+")
+    last_epoch: int = field(INT32, "0+")
+    expected_end_offset: int = field(INT64, "0+")
+    holes: list[UnreadableOffsets] = field(array(UnreadableOffsets), "0+")
+    availability: int = field(INT8, "0+")
+
+
 @message("0", flexible="0+")
 class DescribeFailuresResponse:
     error_code: int = field(INT16, "0+")
     count: int = field(INT64, "0+")
     places: list[FailurePlace] = field(array(FailurePlace), "0+")
+    logs: list[NotableLog] = field(array(NotableLog), "0+", tag=0)

@@ -1,7 +1,8 @@
 """The simulated operator, who watches a damaged replica until it has recovered.
 
-The operator does only what docs/operate/storage.md says: restart the broker, and perhaps remove the partition's directory meanwhile. That
-happens only after the cluster has reported the replica as offline, so a broker that hides its damage fails the liveness check.
+A broker fills the holes of a log by itself. The operator acts only if a log goes offline, and then does only what docs/operate/storage.md
+says: restart the broker, and perhaps remove the partition's directory meanwhile. That happens only after the cluster has reported the
+replica as offline, so a broker that hides its damage fails the liveness check.
 
 Corrupt bytes in a segment are the one exception. Like Apache Kafka, a broker sends its own batches without verifying them, and only the
 consumer notices. That would block the consumer forever, so corruption that the broker has not noticed is temporary.
@@ -72,6 +73,8 @@ class Operator:
                 continue
             if self._damage.node_id not in partition.isr or is_offline(node, replica):
                 return False
+            if any(replica.key in other.components.logs.damaged for _, other in running_nodes(self._world)):
+                return False  # Every record is on an intact replica, so every hole must be filled.
         return True
 
     def _has_corrupt_segment(self) -> bool:

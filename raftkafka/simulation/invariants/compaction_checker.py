@@ -86,7 +86,7 @@ class CompactionChecker:
         values = self._values.get(memory)
         if values is None or not values.has_transactions or values.end_offset != memory.true_high_watermark:
             return
-        if memory.unclean or memory.unclean_epoch >= 0 or mirror.damaged is not None:
+        if memory.unclean or memory.unclean_epoch >= 0 or mirror.damaged is not None or mirror.has_holes:
             return
         start_offset = view.log_start_offset
         end_offset = min(values.stable_offset, view.high_watermark, *(offset for _, offset in log.producers.open_transactions()))

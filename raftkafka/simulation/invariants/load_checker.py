@@ -64,7 +64,7 @@ class LoadChecker:
         self._checked[partition.key] = state
         mirror = LogMirror(self._disk)
         mirror.update(partition.log)
-        if mirror.damaged is not None:
+        if mirror.damaged is not None or mirror.has_holes:
             return
         entries, _ = decode_batches(mirror.bytes_between(0, mirror.end_offset))
         replayed = _replay(type(state)(), entries)

@@ -9,14 +9,17 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterator
+from itertools import groupby
+from operator import itemgetter
 from typing import NamedTuple
 
 from crc32c import crc32c
 
 from raftkafka.base.texts import phrase
 from raftkafka.simulation.disk import SimDisk
+from raftkafka.storage.damage.holes import is_stand_in
 from raftkafka.storage.partition_log import PartitionLog
-from raftkafka.storage.record_batch import CONTROL_FLAG, CRC_START, HEADER, HEADER_SIZE, LENGTH_OVERHEAD, MAGIC
+from raftkafka.storage.record_batch import CONTROL_FLAG, CRC_START, HEADER, HEADER_SIZE, LENGTH_OVERHEAD, MAGIC, read_header
 from raftkafka.storage.segment import LogSegment
 
 
@@ -48,6 +51,8 @@ class LogMirror:
     def __init__(self, disk: SimDisk) -> None:
         self.batches: list[Batch] = []
         self.damaged: Batch | None = None
+        self.has_holes = False
+        """Whether the log was damaged at the last update. `batches` then omits its holes and their stand-ins."""
         self._disk = disk
         self._bases: list[int] = []
         self._places: list[tuple[str, int, int]] = []
@@ -60,7 +65,13 @@ class LogMirror:
     def update(self, log: PartitionLog) -> int:
         """Reads new batches. Returns the index of the first new batch, or 0 if batches that were already read have changed."""
         active = log.segments.active
-        if active is not self._segment or (log.config.compact and log.segments.version != self._version):
+        may_have_new_files = log.config.compact or self.has_holes or log.damage is not None
+        if (
+            active is not self._segment
+            or active.holes
+            or (may_have_new_files and log.segments.version != self._version)
+            or self.has_holes != (log.damage is not None)
+        ):
             return self._reread(log)
         data = self._disk.peek(active.log_path)
         if not self._is_unchanged(active, data):
@@ -120,6 +131,7 @@ class LogMirror:
         before = self.batches
         self.batches, self._bases, self._places, self.damaged = [], [], [], None
         self._version = log.segments.version
+        self.has_holes = log.damage is not None
         for segment in log.segments:
             self._segment, self._position, self._last_position = segment, 0, -1
             if segment.size_bytes:
@@ -128,9 +140,16 @@ class LogMirror:
         return common if before[:common] == self.batches[:common] else 0
 
     def _read(self, segment: LogSegment, data: bytearray) -> None:
-        position, end = self._position, segment.size_bytes
+        position, end = self._position, min(segment.size_bytes, len(data))
+        hole_ends = {hole.position: hole.end_position for hole in segment.holes}
         while position + HEADER_SIZE <= end:
+            if position in hole_ends:
+                position = hole_ends.pop(position)
+                continue
             batch, size_bytes, is_plausible = _header(data, position)
+            if self.has_holes and is_plausible and is_stand_in(read_header(data, position)):
+                position += size_bytes
+                continue
             if self.damaged is None and not (is_plausible and _has_valid_checksum(data, position, size_bytes, batch.crc)):
                 self.damaged = batch
             if not is_plausible:
@@ -144,10 +163,10 @@ class LogMirror:
         if self._last_position >= 0:
             self._last_header = data[self._last_position : self._last_position + HEADER_SIZE]
 
-    def producers(self, log: PartitionLog) -> dict[int, Producer]:
+    def producers(self) -> dict[int, Producer]:
         """Returns the latest batch of each producer, derived only from the log."""
         found: dict[int, Producer] = {}
-        for fields in self._headers(log):
+        for fields in self._headers():
             base_offset, attributes, delta, producer_id, epoch, sequence = fields[0], fields[5], fields[6], *fields[9:12]
             if attributes & CONTROL_FLAG:
                 if producer_id in found and found[producer_id].epoch != epoch:
@@ -156,15 +175,11 @@ class LogMirror:
                 found[producer_id] = Producer(epoch, (sequence + delta) & 0x7FFFFFFF, base_offset + delta)
         return found
 
-    def _headers(self, log: PartitionLog) -> Iterator[tuple[int, ...]]:
-        for segment in log.segments:
-            if not segment.size_bytes:
-                continue
-            data, position = self._disk.peek(segment.log_path), 0
-            while position + HEADER_SIZE <= segment.size_bytes:
-                fields = HEADER.unpack_from(data, position)
-                yield fields
-                position += fields[1] + LENGTH_OVERHEAD
+    def _headers(self) -> Iterator[tuple[int, ...]]:
+        for path, places in groupby(self._places, key=itemgetter(0)):
+            data = self._disk.peek(path)
+            for _, position, _ in places:
+                yield HEADER.unpack_from(data, position)
 
 
 def _header(data: bytearray, position: int) -> tuple[Batch, int, bool]:

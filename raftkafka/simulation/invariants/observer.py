@@ -107,7 +107,7 @@ class Invariants:
         self.memory.expired = expired
 
     def _check_event(self, name: str, event: ObservedEvent) -> None:
-        if event.kind != "log-offline":
+        if event.kind not in ("log-offline", "log-damaged"):
             return
         damage = self._world.damage
         was_damaged = name in damage.machines or name in damage.machines_with_disk_faults

@@ -90,6 +90,9 @@ class ReplicaChecker:
             elif partition.log.directory != replica.directory:
                 self._moved(partition, replica)
             view = self._view(partition, replica.name)
+            mirror = replica.memory.mirrors.get(self._node_id)
+            if mirror is not None and mirror.has_holes and replica.view is not None and view.is_online:  # A repair moves neither end.
+                self._read_log(partition, view, replica.memory, is_first=False)
             if view != replica.view:
                 replica.view = view
                 self._changed(partition, replica, view)
@@ -137,8 +140,8 @@ class ReplicaChecker:
                 replicas.no_global_loss(replica.name, replica.memory)
 
     def _removed(self, partition: Partition) -> None:
-        """Forgets a replica that this broker no longer hosts, or whose corrupt log it has replaced."""
-        if self._seen.pop(partition, None) is None or (partition.key in self._hosted and not partition.log.is_corrupt):
+        """Forgets a replica that this broker no longer hosts."""
+        if self._seen.pop(partition, None) is None or partition.key in self._hosted:
             return
         memory = self._memory.partition(partition.key)
         memory.views.pop(self._node_id, None)
@@ -168,7 +171,9 @@ class ReplicaChecker:
         if view.leads:
             self._leads(replica, view, log_or_commit_changed=truncated or moved)
             mirror = memory.mirrors.get(self._node_id)
-            if partition.topic == OFFSETS_TOPIC and mirror is not None:
+            if mirror is not None and mirror.has_holes:
+                pass  # the coordinator's state has records that its log cannot read
+            elif partition.topic == OFFSETS_TOPIC and mirror is not None:
                 self._group_checker.check(view, memory, mirror, self._coordinator)
             elif partition.topic == TRANSACTIONS_TOPIC and mirror is not None:
                 self._transaction_checker.check(view, memory, mirror, self._transactions)
@@ -229,11 +234,11 @@ class ReplicaChecker:
         new = mirror.batches[start:] if start else mirror.batches
         previous = mirror.batches[start - 1] if start else None
         damaged = None if is_first and self._is_damaged else mirror.damaged
-        replicas.sound_log(view, new, previous, damaged, is_dense=not memory.is_compacted)
+        replicas.sound_log(view, new, previous, damaged, is_dense=not (memory.is_compacted or mirror.has_holes))
         if memory.is_compacted:
             compaction.cleaning_keeps_batch_offsets(view, new, memory)
         else:
-            replicas.log_matching(view, new, previous, memory)
+            replicas.log_matching(view, new, previous, memory, has_holes=mirror.has_holes)
         if view.leads:
             self._transaction_checker.appended(view, memory, mirror, new)
 
@@ -254,14 +259,14 @@ class ReplicaChecker:
         mirror, log = memory.mirrors.get(self._node_id), self._hosted[memory.key].log
         if memory.unclean and view.leader_epoch >= memory.unclean_epoch:
             memory.elected_uncleanly(view, mirror)
-        if mirror is None or not view.is_online:
+        if mirror is None or not view.is_online or log.damage is not None:
             return
         known = {
             entry.producer_id: Producer(entry.producer_epoch, entry.last_sequence, entry.batches[-1].last_offset)
             for entry in log.producers.entries
             if entry.batches
         }
-        replicas.producers_follow_from_the_log(view, mirror.producers(log), known)
+        replicas.producers_follow_from_the_log(view, mirror.producers(), known)
 
     def _high_watermark_moved(self, before: ReplicaView | None, view: ReplicaView, memory: PartitionMemory) -> None:
         if before is not None:

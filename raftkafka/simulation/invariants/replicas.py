@@ -47,7 +47,14 @@ def leader_completeness(view: ReplicaView, memory: PartitionMemory) -> Breach | 
         )
     last = memory.last_committed
     mirror = memory.mirrors.get(view.node_id)
-    is_held = mirror is None or last is None or memory.is_compacted or last.base_offset < view.log_start_offset or mirror.holds(last)
+    is_held = (
+        mirror is None
+        or mirror.has_holes
+        or last is None
+        or memory.is_compacted
+        or last.base_offset < view.log_start_offset
+        or mirror.holds(last)
+    )
     if not is_held:
         assert last is not None and mirror is not None
         text = phrase("violations.leader-has-wrong-batch", name=view.name, offset=last.base_offset)
@@ -138,7 +145,9 @@ def high_watermark_needs_the_isr(before: ReplicaView, view: ReplicaView, memory:
 
 
 @invariant("D4", "log-matching")
-def log_matching(view: ReplicaView, new: Sequence[Batch], previous: Batch | None, memory: PartitionMemory) -> Breach | None:
+def log_matching(
+    view: ReplicaView, new: Sequence[Batch], previous: Batch | None, memory: PartitionMemory, *, has_holes: bool = False
+) -> Breach | None:
     """If two logs have a batch with the same offset and leader epoch, those batches are identical, and so are the preceding batches.
 
     Hazard: replicas diverge permanently, and the divergence is undetectable.
@@ -150,7 +159,7 @@ def log_matching(view: ReplicaView, new: Sequence[Batch], previous: Batch | None
         if known[0] != batch:
             text = phrase("violations.logs-differ", name=view.name, offset=batch.base_offset, epoch=batch.epoch)
             return Breach(text, str(known[0]), f"n{view.node_id}: {batch}")
-        if previous is not None:
+        if previous is not None and not (has_holes and previous.next_offset < batch.base_offset):
             if known[1] is None:
                 known_batches[batch.base_offset, batch.epoch] = (batch, previous)
             elif known[1] != previous:
@@ -292,9 +301,9 @@ def sound_log(
 
 @invariant("D12a", "logs-survive-crashes")
 def logs_survive_crashes(machine: str, name: str, reason: str, *, was_damaged: bool) -> Breach | None:
-    """A log goes offline only if a fault has damaged files of its node or made its disk fail.
+    """A log is damaged or goes offline only if a fault has damaged files of its node or made its disk fail.
 
-    A broker replaces a corrupt log by itself, which would otherwise hide a bug that corrupts it.
+    A broker repairs a corrupt log by itself, which would otherwise hide a bug that corrupts it.
 
     Hazard: one power failure of all nodes corrupts every replica of a partition.
     Source: Apache Kafka's log recovery.

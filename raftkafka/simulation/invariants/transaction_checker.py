@@ -108,7 +108,7 @@ class TransactionChecker:
 
     def _replay_committed(self, replay: _Replay, mirror: LogMirror) -> None:
         end_offset = replay.memory.true_high_watermark
-        if not replay.end_offset < end_offset <= mirror.end_offset:
+        if mirror.has_holes or not replay.end_offset < end_offset <= mirror.end_offset:
             return
         entries, _ = decode_batches(mirror.bytes_between(replay.end_offset, end_offset))
         replay.end_offset = end_offset

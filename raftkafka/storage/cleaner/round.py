@@ -16,6 +16,7 @@ Sources: Apache Kafka's `Cleaner`; KIP-534. `filter.py` decides which records su
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import chain, pairwise
 from typing import NamedTuple
 
 import attrs
@@ -27,6 +28,7 @@ from raftkafka.storage.cleaner.filter import BatchFilter, OffsetMap, StepCost, g
 from raftkafka.storage.cleaner.plan import CleaningPlan, groups
 from raftkafka.storage.cleaner.swap import finish_cleaned_segment, new_cleaned_segment, replaced_paths
 from raftkafka.storage.cleaner.transactions import CleanedTransactions
+from raftkafka.storage.damage.holes import stand_ins
 from raftkafka.storage.record_batch import BatchHeader, batches, read_header, validate
 from raftkafka.storage.segment import Extent, LogSegment
 
@@ -78,7 +80,7 @@ class CleaningRound:
 
     @property
     def is_valid(self) -> bool:
-        """Whether the log's segments are unchanged by truncation, retention or a failure since the round last saw them."""
+        """Whether the log's segments are unchanged by truncation, retention or a failure or damage since the round last saw them."""
         return self.log.offline_reason is None and self.log.segments.version == self._segments_version
 
     @property
@@ -130,14 +132,20 @@ class CleaningRound:
             keys.end_offset = segment.next_offset
 
     def _batches(self, segment: LogSegment) -> Iterator[tuple[bytes, BatchHeader]]:
-        """Yields the batches of a segment, and takes the log offline if the file is corrupt.
+        """Yields the batches of a segment, with stand-ins for its holes. Requests an examination if the file is corrupt.
 
         Unreadable records in an intact batch only end the round, because every replica has them.
         """
         try:
-            yield from _validated_batches(segment)
+            position = 0
+            for hole in segment.holes:
+                yield from _validated_batches(segment, position=position, end_position=hole.position)
+                data = stand_ins(hole, self.log.epochs, start_offset=hole.start_offset, end_offset=hole.end_offset)
+                yield from ((data[start : start + header.size_bytes], header) for start, header in batches(data))
+                position = hole.end_position
+            yield from _validated_batches(segment, position=position, end_position=segment.size_bytes)
         except CorruptRecord as error:
-            self.log.failed(CorruptRecord(f"the cleaner cannot read {segment.log_path}: {error}"))
+            self.log.found_damage(f"the cleaner cannot read {segment.log_path}: {error}")
             raise
 
     def _sync_sources(self, end_offset: int) -> Iterator[Step]:
@@ -152,16 +160,16 @@ class CleaningRound:
         transactions.kept = []
         self._writing = new_cleaned_segment(self._disk, self.log.directory, group[0].base_offset)
         output = _Output(self._writing, self.log.config.index_interval_bytes)
-        left_bytes = sum(segment.size_bytes for segment in group)
-        for segment in group:
-            for batch, header in self._batches(segment):
-                left_bytes -= len(batch)
-                output.add(batch, (yield from batch_filter.clean(batch, header, transactions, is_last=left_bytes == 0)))
-                if output.waiting_bytes >= WRITE_CHUNK_BYTES:
-                    yield output.write()
-                if output.unsynced_bytes >= SYNC_EVERY_BYTES:
-                    output.unsynced_bytes = 0
-                    yield Sync((self._writing.log_path,))
+        all_batches = chain(chain.from_iterable(map(self._batches, group)), [None])
+        for current, following in pairwise(all_batches):
+            assert current is not None
+            batch, header = current
+            output.add(batch, (yield from batch_filter.clean(batch, header, transactions, is_last=following is None)))
+            if output.waiting_bytes >= WRITE_CHUNK_BYTES:
+                yield output.write()
+            if output.unsynced_bytes >= SYNC_EVERY_BYTES:
+                output.unsynced_bytes = 0
+                yield Sync((self._writing.log_path,))
         yield output.write()
         self._count(group, output)
         if len(group) == 1 and not output.is_changed:
@@ -231,12 +239,11 @@ class _Output:
         return StepCost(WRITE_COST_US, size_bytes)
 
 
-def _validated_batches(segment: LogSegment) -> Iterator[tuple[bytes, BatchHeader]]:
-    """Yields every batch of a segment as a separate copy, after validating its checksum."""
-    position = 0
+def _validated_batches(segment: LogSegment, *, position: int, end_position: int) -> Iterator[tuple[bytes, BatchHeader]]:
+    """Yields every batch in this part of a segment as a separate copy, after validating its checksum."""
     wanted_bytes = READ_CHUNK_BYTES
-    while position < segment.size_bytes:
-        chunk = segment.read_bytes(position, wanted_bytes)
+    while position < end_position:
+        chunk = segment.read_bytes(position, min(wanted_bytes, end_position - position))
         inside = 0
         for start, header in batches(chunk):
             validate(chunk, start)

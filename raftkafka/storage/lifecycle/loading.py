@@ -12,26 +12,23 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Generator, Iterable
-from functools import partial
 from typing import NamedTuple
 
 import attrs
 
 from raftkafka.base.disk import Disk, write_new_file
-from raftkafka.base.errors import CorruptRecord, DiskError
+from raftkafka.base.errors import CorruptRecord
 from raftkafka.base.ids import PartitionKey, TopicId, TopicPartition
 from raftkafka.base.observed import ObservedEvent, observed
-from raftkafka.base.rules import Rule, Rules
+from raftkafka.base.rules import Rules
 from raftkafka.config.topic import LogConfig
-from raftkafka.storage.checkpoints import GENERATION_FILE, LEADER_EPOCH_FILE, PARTITION_METADATA_FILE, decode_partition_metadata
+from raftkafka.storage.checkpoints import GENERATION_FILE, PARTITION_METADATA_FILE, decode_partition_metadata
 from raftkafka.storage.directories.log_directory import LogDirectory
 from raftkafka.storage.directories.names import partition_of
 from raftkafka.storage.lifecycle.removal import DELETE_SUFFIX
 from raftkafka.storage.partition_log import PartitionLog
-from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
-from raftkafka.storage.recovery.consistency import checking_consistency
+from raftkafka.storage.recovery.consistency import Expectation
 from raftkafka.storage.recovery.log_recovery import opening_log
-from raftkafka.storage.recovery.salvage import salvaging_segments
 from raftkafka.storage.segment import LOG_SUFFIX
 
 FUTURE_SUFFIX = "-future"
@@ -85,7 +82,7 @@ class Found:
     logs: list[FoundLog] = attrs.field(factory=list)
     copies: list[FoundLog] = attrs.field(factory=list)
     """The copies left by unfinished moves."""
-    without_topic_id: list[str] = attrs.field(factory=list)
+    without_topic_id: dict[TopicPartition, str] = attrs.field(factory=dict)
     """The names of directories that contain records but have no readable topic id."""
 
 
@@ -104,17 +101,20 @@ def finding_logs(
             continue
         is_copy = name.endswith(FUTURE_SUFFIX)
         place = partition_of(name.rpartition(".")[0] if is_copy else name)
-        if place is None or not disk.exists(f"{path}/{PARTITION_METADATA_FILE}"):
+        if place is None:
             continue
+        has_metadata = disk.exists(f"{path}/{PARTITION_METADATA_FILE}")
         yield FIND_US
         try:
-            topic_id = decode_partition_metadata(disk.read_file(f"{path}/{PARTITION_METADATA_FILE}"))
+            topic_id = decode_partition_metadata(disk.read_file(f"{path}/{PARTITION_METADATA_FILE}") if has_metadata else b"")
         except CorruptRecord as error:
-            observe(observed("log-ignored", directory=path, reason=str(error)))
-            if not _has_records(disk, path):
+            has_records = _has_records(disk, path)
+            if has_metadata or has_records:
+                observe(observed("log-ignored", directory=path, reason=str(error)))
+            if has_records and not is_copy:
+                found.without_topic_id[place] = name
+            elif has_metadata and not has_records:
                 disk.delete(path)
-            elif not is_copy:
-                found.without_topic_id.append(name)
             continue
         generation = read_generation(disk, path) if with_generations else Generation()
         log = FoundLog(directory=directory, name=name, place=place, topic_id=topic_id, generation=generation)
@@ -142,17 +142,12 @@ def opening_found(
     observe: Callable[[ObservedEvent], None],
     disabled_rules: Rules,
     nothing_lost: bool,
-    needs_scan: bool,
-    sealed_end_offset: int,
+    expected: Expectation | None,
     before_loss: Callable[[], None],
 ) -> Generator[int, None, PartitionLog]:
-    """Opens a log with the offsets from its directory's checkpoints. Recovers it unless the directory had a clean shutdown.
-
-    With `needs_scan`, or if the log's files contradict each other, the whole log is scanned.
-    """
+    """Opens a log with the offsets from its directory's checkpoints. Recovers it unless the directory had a clean shutdown."""
     directory, place = found.directory, found.place
-    opening = partial(
-        opening_log,
+    log = yield from opening_log(
         disk,
         found.path,
         topic=place.topic,
@@ -165,61 +160,13 @@ def opening_found(
         observe=observe,
         disabled_rules=disabled_rules,
         nothing_lost=nothing_lost,
-        sealed_end_offset=sealed_end_offset,
+        expected=expected,
         before_loss=before_loss,
         before_scan=lambda: directory.revoke_clean_marker(disk),
     )
-    if needs_scan:
-        _force_full_scan(disk, found.path)
-    log = yield from opening()
-    unsafe_trust_files = Rule.VERIFY_LOGS in disabled_rules
-    try:
-        if log.offline_reason is None and not unsafe_trust_files and not (yield from _checking(disk, log, is_clean=directory.clean)):
-            observe(observed("log-rescanned", directory=found.path, reason="its segments and leader epochs do not match"))
-            log.close_files()
-            _force_full_scan(disk, found.path)
-            log = yield from opening()
-    except DiskError as error:
-        log.failed(error)
-        observe(observed("log-offline", topic=place.topic, partition=place.partition, reason=str(error)))
     clean_end_offset = directory.clean_end_offsets.get(place, 0)
     log.clean_end_offset = clean_end_offset if clean_end_offset <= log.log_end_offset else 0
     return log
-
-
-def salvaging_log(
-    disk: Disk, corrupt: PartitionLog, *, observe: Callable[[ObservedEvent], None], disabled_rules: Rules
-) -> Generator[int, None, PartitionLog]:
-    """Opens a corrupt log again with the records that are still readable. Raises `DiskError`."""
-    corrupt.close_files()
-    _force_full_scan(disk, corrupt.directory)
-    yield from salvaging_segments(disk, corrupt.directory, observe)
-    log = yield from opening_log(
-        disk,
-        corrupt.directory,
-        topic=corrupt.topic,
-        partition=corrupt.partition,
-        topic_id=corrupt.topic_id,
-        config=corrupt.config,
-        log_start_offset=corrupt.log_start_offset,
-        recovery_point=0,
-        clean=False,
-        observe=observe,
-        disabled_rules=disabled_rules,
-    )
-    return log
-
-
-def _checking(disk: Disk, log: PartitionLog, *, is_clean: bool) -> Generator[int, None, bool]:
-    """Returns whether an opened log is consistent. Leader epochs from a recovery checkpoint need no check, because it has a checksum."""
-    has_proven_epochs = not is_clean and recovery_checkpoint.find(disk, log.directory) is not None
-    return checking_consistency(log, with_epochs=not has_proven_epochs)
-
-
-def _force_full_scan(disk: Disk, directory: str) -> None:
-    """Deletes the files of a log without which recovery scans all its segments."""
-    recovery_checkpoint.remove(disk, directory)
-    disk.delete(f"{directory}/{LEADER_EPOCH_FILE}")
 
 
 def finding_replaced(logs: Iterable[FoundLog]) -> Generator[int, None, list[FoundLog]]:

@@ -1,8 +1,8 @@
-"""Verifies at startup that each log still has the records that the previous process wrote, and keeps the evidence for the next process.
+"""Tells at startup what each log should contain, finds the logs that have lost their end, and keeps the evidence for the next process.
 
-Neither a clean shutdown marker nor an unchanged boot id proves that, because files can be removed or damaged at any time. A log that fails
-the check is *incomplete*. If it lacks records before its end, it is also *corrupt* and goes offline, because a follower fetches only after
-its end.
+Neither a clean shutdown marker nor an unchanged boot id proves that a log is complete, because files can be removed or damaged at any time.
+A log that may end earlier than it did is *incomplete*. It must not lead, because its followers would truncate their logs to its end. A hole
+before the end (`damage/`) makes no follower truncate, so it does not make a log incomplete.
 
 | previous process | a log must reach |
 | --- | --- |
@@ -10,6 +10,7 @@ its end.
 | shut down gracefully without that file, as releases up to 0.4.0 do | its checkpointed high watermark |
 | was killed without that file | nothing proves the log complete |
 | ended with a reboot | its checkpointed recovery point; the broker has left every ISR and ELR anyway |
+| was running when its files were copied | only its start, because the files are from different moments; the controller trusts no copy |
 
 Invariant: a log stays incomplete, also across restarts, until the controller has unfenced the broker. By then the controller has removed
 the replica from the ISR and the ELR, and will not elect it without comparing logs (`controller/unclean_recovery.py`).
@@ -21,7 +22,7 @@ import contextlib
 from collections.abc import Callable, Mapping
 
 from raftkafka.base.disk import Disk, FileWrite
-from raftkafka.base.errors import CorruptRecord, DiskError
+from raftkafka.base.errors import DiskError
 from raftkafka.base.ids import PartitionKey, TopicPartition
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.storage.bounds_file import (
@@ -38,6 +39,10 @@ from raftkafka.storage.bounds_file import (
 from raftkafka.storage.directories.log_directory import LogDirectory
 from raftkafka.storage.directories.placement import LogPlacement
 from raftkafka.storage.partition_log import PartitionLog
+from raftkafka.storage.recovery.consistency import Expectation
+
+_INCOMPLETE_STATES = (LogState.INCOMPLETE, LogState.INCOMPLETE_AND_NEEDS_SCAN)
+_SCAN_STATES = (LogState.NEEDS_SCAN, LogState.INCOMPLETE_AND_NEEDS_SCAN)
 
 
 class LogVerification:
@@ -56,6 +61,8 @@ class LogVerification:
         """The partitions whose logs may lack records, until the controller knows about them."""
         self.was_killed = False
         """Whether the previous process left its running marker during this boot."""
+        self.is_live_copy = False
+        """Whether the files were copied while their process ran."""
         self._logs = logs
         self._disk = disk
         self._placement = placement
@@ -63,7 +70,6 @@ class LogVerification:
         self._is_enabled = is_enabled
         self._previous: dict[LogDirectory, RecordedLogs] = {}
         self._files: dict[LogDirectory, BoundsFile] = {}
-        self._corrupt_at_startup: dict[PartitionKey, PartitionLog] = {}
         self._lists_all_logs = False
 
     # Startup.
@@ -80,28 +86,35 @@ class LogVerification:
         if bounds is not None and bounds.start_offset < directory.log_start_offsets.get(place, 0):
             directory.log_start_offsets[place] = bounds.start_offset
 
-    def sealed_end_offset(self, directory: LogDirectory, key: PartitionKey) -> int:
-        """Returns the offset below which the previous process had completed all segments of a log, or 0 if that is unknown."""
-        return (self._recorded_bounds(directory, key) or LogBounds()).sealed_end_offset
-
-    def needs_scan(self, key: PartitionKey) -> bool:
-        """Returns whether the previous process saw a fault in this log that only a scan of all its segments can confirm."""
-        return LogState.NEEDS_SCAN in self._previous_states(key)
-
-    def verify(self, directory: LogDirectory, log: PartitionLog) -> None:
-        """Checks a log that has just been opened. A corrupt log goes offline."""
+    def expectation(self, directory: LogDirectory, key: PartitionKey, place: TopicPartition) -> Expectation | None:
+        """Returns what a log should contain, or None if logs are not verified."""
         if not self._is_enabled:
+            return None
+        recorded = self._recorded_bounds(directory, key)
+        if self.is_live_copy:
+            bounds = LogBounds(start_offset=0 if recorded is None else recorded.start_offset)
+        elif recorded is None:
+            end_offset = (directory.high_watermarks if directory.clean else directory.recovery_points).get(place, 0)
+            bounds = LogBounds(directory.log_start_offsets.get(place, 0), end_offset)
+        else:
+            bounds = recorded
+        return Expectation(
+            bounds=bounds,
+            # If the checkpoints know no records, the log may have restarted at any offset since.
+            knows_start=recorded is not None or bounds.start_offset < bounds.end_offset,
+            knows_end=bounds is recorded,
+            may_be_torn=not (directory.clean or self.was_killed or self._current(directory) is not None),
+            needs_scan=any(state in _SCAN_STATES for state in self._previous_states(key)),
+        )
+
+    def verify(self, directory: LogDirectory, log: PartitionLog, expected: Expectation | None) -> None:
+        """Checks the end of a log that has just been opened."""
+        if expected is None:
             return
-        try:
-            reason = self._why_incomplete(directory, log) if log.offline_reason is None else None
-        except CorruptRecord as error:
-            log.failed(error)
-            reason = None
         if log.offline_reason is not None:
             self.incomplete[log.key] = None
-            if log.is_corrupt:
-                self._corrupt_at_startup[log.key] = log
-        elif reason is not None:
+            log.expected_end_offset = expected.bounds.end_offset
+        elif (reason := self._why_incomplete(directory, log, expected)) is not None:
             self.incomplete[log.key] = None
             self._observe(observed("log-incomplete", topic=log.topic, partition=log.partition, reason=reason))
 
@@ -115,7 +128,6 @@ class LogVerification:
                 continue
             missing = [key for key in previous.logs if key not in self._logs]
             self.incomplete.update(dict.fromkeys(key for key in missing if not _may_vanish(previous, key)))
-        self._previous = {}
         for directory in self._placement.online():
             try:
                 file = BoundsFile(self._disk, directory.file(BOUNDS_FILE), self._rows_of(directory), lists_all_logs=self._lists_all_logs)
@@ -126,18 +138,26 @@ class LogVerification:
             for key in self._placement.keys_in(directory):
                 self._logs[key].bounds_row = file.rows[key]
 
-    def recreating(self, key: PartitionKey, topic: str) -> bool:
-        """Handles a replica that is not new but has no log. Returns whether it may have had records."""
-        if not self._is_enabled or (self._lists_all_logs and key not in self.incomplete):
-            return False
+    def may_have_had(self, key: PartitionKey) -> bool:
+        """Returns whether a replica that is not new, but has no log, may have had records."""
+        return self._is_enabled and (key in self.incomplete or not self._lists_all_logs)
+
+    def recreating(self, key: PartitionKey, topic: str) -> None:
+        """Records that a replica which may have had records starts with an empty log."""
         self.incomplete[key] = None
         self._observe(observed("log-incomplete", topic=topic, partition=key.partition, reason="the log is missing, and starts empty"))
-        return True
+
+    def bounds_of_missing(self, key: PartitionKey) -> LogBounds:
+        """Returns the offsets that the previous process recorded for a log that is now in no directory. They are 0 if unknown."""
+        found = (self._recorded_bounds(directory, key) for directory in self._previous if not self.is_live_copy)
+        bounds = next(filter(None, found), LogBounds())
+        return LogBounds(bounds.start_offset, bounds.end_offset)
 
     def reported(self) -> None:
         """Records that every replica has a log, and that the controller knows about the incomplete ones."""
         incomplete, self.incomplete = self.incomplete, {}
         self._lists_all_logs = True
+        self._previous = {}
         for directory, file in self._online_files():
             for key in incomplete:
                 if self._placement.get(key) is not directory:
@@ -149,7 +169,7 @@ class LogVerification:
     # Changes while the node runs.
 
     def record(self, log: PartitionLog) -> None:
-        """Writes the row of a log that is new, has moved to another directory, or has become corrupt."""
+        """Writes the row of a log that is new, has moved to another directory, or whose damage has changed."""
         directory = self._placement.of(log.key)
         file = self._files.get(directory)
         if file is not None and directory.offline_reason is None:
@@ -161,7 +181,6 @@ class LogVerification:
     def forget(self, directory: LogDirectory, log: PartitionLog) -> None:
         """Frees the row of a log that has left a directory. The row of an incomplete log stays until the log is reported."""
         log.bounds_row = BoundsRow()
-        self._corrupt_at_startup.pop(log.key, None)
         file = self._files.get(directory)
         if file is not None and directory.offline_reason is None and log.key not in self.incomplete:
             file.remove(log.key)
@@ -171,21 +190,14 @@ class LogVerification:
         data = encode_bounds(self._disk, self._rows_of(directory), lists_all_logs=self._lists_all_logs)
         return FileWrite(directory.file(BOUNDS_FILE), data)
 
-    def _why_incomplete(self, directory: LogDirectory, log: PartitionLog) -> str | None:
-        """Returns why the log may lack records at its end, or None. Raises `CorruptRecord` if it lacks earlier records."""
-        states = self._previous_states(log.key)
-        if LogState.CORRUPT in states:
-            raise CorruptRecord(f"an earlier process found {log.directory} corrupt")
-        recorded = self._recorded_bounds(directory, log.key)
-        required = recorded or _checkpointed_bounds(directory, log)
-        _require_no_holes(log, required)
-        if log.log_end_offset < required.end_offset:
-            return f"the log ends at offset {log.log_end_offset} instead of {required.end_offset}"
-        if LogState.INCOMPLETE in states or LogState.NEEDS_SCAN in states:
-            return "an earlier process found a fault in the log"
-        if recorded is not None:
-            if directory.clean and log.log_end_offset > recorded.end_offset:
-                raise CorruptRecord(f"{log.directory} ends at offset {log.log_end_offset}, but was closed at {recorded.end_offset}")
+    def _why_incomplete(self, directory: LogDirectory, log: PartitionLog, expected: Expectation) -> str | None:
+        """Returns why the log may lack records at its end, or None."""
+        if expected.knows_start and log.log_end_offset < expected.bounds.end_offset:
+            log.expected_end_offset = expected.bounds.end_offset
+            return f"the log ends at offset {log.log_end_offset} instead of {log.expected_end_offset}"
+        if any(state in _INCOMPLETE_STATES for state in self._previous_states(log.key)):
+            return "an earlier process could not prove the log complete"
+        if expected.knows_end or self.is_live_copy:
             return None
         if self._current(directory) is not None:  # A process that is killed while it creates a log leaves it empty and without a row.
             return f"{BOUNDS_FILE} does not list the log" if log.log_end_offset else None
@@ -210,15 +222,18 @@ class LogVerification:
         return None
 
     def _rows_of(self, directory: LogDirectory) -> dict[PartitionKey, RecordedLog]:
-        rows = {key: RecordedLog(LogState.INCOMPLETE, LogBounds()) for key in self.incomplete if key not in self._logs}
+        missing = [key for key in self.incomplete if key not in self._logs]
+        rows = {key: RecordedLog(LogState.INCOMPLETE, self.bounds_of_missing(key)) for key in missing}
         for key in self._placement.keys_in(directory):
             rows[key] = RecordedLog(self._state_of(key), self._logs[key].bounds)
         return rows
 
     def _state_of(self, key: PartitionKey) -> LogState:
         log = self._logs[key]
-        if log.is_corrupt:
-            return LogState.CORRUPT if self._corrupt_at_startup.get(key) is log else LogState.NEEDS_SCAN
+        if log.is_corrupt or (log.damage is not None and key in self.incomplete):
+            return LogState.INCOMPLETE_AND_NEEDS_SCAN
+        if log.damage is not None:
+            return LogState.NEEDS_SCAN
         return LogState.INCOMPLETE if key in self.incomplete else LogState.COMPLETE
 
     def _online_files(self) -> list[tuple[LogDirectory, BoundsFile]]:
@@ -236,28 +251,3 @@ def _may_vanish(previous: RecordedLogs, key: PartitionKey) -> bool:
     """Returns whether a power failure may have removed a log without any loss. A graceful shutdown does not fsync an empty log."""
     recorded = previous.logs[key]
     return not previous.is_from_this_boot and recorded.state is LogState.COMPLETE and recorded.bounds.end_offset == 0
-
-
-def _checkpointed_bounds(directory: LogDirectory, log: PartitionLog) -> LogBounds:
-    """Returns the offsets that the checkpoints require of a log. They are up to date only after a clean shutdown."""
-    place = TopicPartition(log.topic, log.partition)
-    # A power failure can keep a new recovery point and lose the log start offset that was written with it, for example after a log restart.
-    # The leader epochs are durable up to the recovery point, so they show where the log began.
-    start_offset = max(directory.log_start_offsets.get(place, 0), log.epochs.loaded_start_offset)
-    end_offset = (directory.high_watermarks if directory.clean else directory.recovery_points).get(place, 0)
-    if end_offset <= start_offset:  # The checkpoints know no records, so the log may have restarted at any offset since.
-        return LogBounds(start_offset=log.log_start_offset)
-    return LogBounds(start_offset, end_offset)
-
-
-def _require_no_holes(log: PartitionLog, required: LogBounds) -> None:
-    """Raises `CorruptRecord` if the log lacks records before its end."""
-    if log.log_start_offset > required.start_offset:
-        raise CorruptRecord(f"{log.directory} starts at offset {log.log_start_offset} instead of {required.start_offset}")
-    if log.log_end_offset >= required.sealed_end_offset:
-        size_bytes = log.segments.bytes_between(start_offset=required.start_offset, end_offset=required.sealed_end_offset)
-        if size_bytes < required.sealed_bytes:
-            raise CorruptRecord(
-                f"the segments of {log.directory} before offset {required.sealed_end_offset} have {size_bytes} bytes "
-                f"instead of {required.sealed_bytes}"
-            )

@@ -1,7 +1,7 @@
-"""Checks the parts of an opened log that recovery takes on trust: the ends of its sealed segments, and its leader epochs.
+"""Checks the parts of an opened log that recovery takes on trust: its bounds, the ends of its sealed segments, and its leader epochs.
 
 A leader with a wrong leader epoch checkpoint would make its followers truncate committed records. The check reads only the headers at the
-end of each segment and at both ends of each epoch.
+end of each segment and at both ends of each epoch. A log that fails a check is scanned as a whole (`damage/opening.py`).
 """
 
 from __future__ import annotations
@@ -9,7 +9,10 @@ from __future__ import annotations
 from collections.abc import Generator
 from itertools import pairwise
 
+import attrs
+
 from raftkafka.base.errors import CorruptRecord
+from raftkafka.storage.bounds_file import LogBounds
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import NO_EPOCH
 
@@ -17,12 +20,57 @@ LOOKUP_US = 30
 """The estimated time to find one batch."""
 
 
-def checking_consistency(log: PartitionLog, *, with_epochs: bool) -> Generator[int, None, bool]:
-    """Returns whether the segments fit together and the leader epochs match the batches. Raises `DiskError`."""
-    try:
-        return (yield from _segments_fit(log)) and (not with_epochs or (yield from _epochs_match(log)))
-    except CorruptRecord:
-        return False
+@attrs.frozen(kw_only=True)
+class Expectation:
+    """What a log should contain at startup, as far as the previous process has recorded that."""
+
+    bounds: LogBounds = attrs.Factory(LogBounds)
+    knows_start: bool = False
+    """Whether the log must start at `bounds.start_offset` or earlier."""
+    knows_end: bool = False
+    """Whether `bounds` are those of the log when the previous process exited. Otherwise they are from older checkpoints."""
+    may_be_torn: bool = True
+    """Whether a power failure may have damaged the data above the recovery point."""
+    needs_scan: bool = False
+    """Whether the previous process knew of damage. Only a scan tells whether that damage still exists."""
+
+    def with_epochs_from(self, start_offset: int, *, has_predecessor: bool) -> Expectation:
+        """Returns this expectation, corrected by the offset at which the log's leader epoch checkpoint begins.
+
+        A power failure can keep a new recovery point and lose the log start offset that was written with it, for example after a log
+        restart. The leader epochs are durable up to the recovery point, so they show where the log began. Above the recovery point they
+        count only if the first segment is known to have had a predecessor.
+        """
+        bounds = self.bounds._replace(start_offset=max(start_offset, self.bounds.start_offset))
+        is_above_recovery_point = 0 < bounds.end_offset <= bounds.start_offset
+        return attrs.evolve(self, bounds=bounds, knows_start=has_predecessor or (self.knows_start and not is_above_recovery_point))
+
+
+def require_bounds(log: PartitionLog, expected: Expectation) -> None:
+    """Raises `CorruptRecord` if a log lacks records that it had."""
+    bounds = expected.bounds
+    if not expected.knows_start:
+        return
+    if log.log_start_offset > bounds.start_offset:
+        raise CorruptRecord(f"the log starts at offset {log.log_start_offset} instead of {bounds.start_offset}")
+    if log.log_end_offset < bounds.end_offset:
+        raise CorruptRecord(f"the log ends at offset {log.log_end_offset} instead of {bounds.end_offset}")
+    size_bytes = log.segments.bytes_between(start_offset=bounds.start_offset, end_offset=bounds.sealed_end_offset)
+    if size_bytes < bounds.sealed_bytes:
+        raise CorruptRecord(
+            f"the segments before offset {bounds.sealed_end_offset} have {size_bytes} bytes instead of {bounds.sealed_bytes}"
+        )
+
+
+def requiring_consistency(log: PartitionLog, expected: Expectation, *, with_epochs: bool) -> Generator[int, None, None]:
+    """Raises `CorruptRecord` unless the segments fit together, and the derived state matches them. Raises `DiskError`."""
+    recorded = expected.bounds
+    if recorded.index_checksum not in (0, log.segments.index_checksum(recorded.start_offset)):
+        raise CorruptRecord("the transaction indexes have another checksum than they had")
+    if not (yield from _segments_fit(log)):
+        raise CorruptRecord("a segment does not end where the next one begins")
+    if with_epochs and not (yield from _epochs_match(log)):
+        raise CorruptRecord("the leader epochs do not match the batches")
 
 
 def _segments_fit(log: PartitionLog) -> Generator[int, None, bool]:

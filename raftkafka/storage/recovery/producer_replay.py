@@ -7,8 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Generator
 
+from raftkafka.storage.damage.holes import Hole, LostMarker
+from raftkafka.storage.index import AbortedTransaction
 from raftkafka.storage.producers import ProducerStates
-from raftkafka.storage.record_batch import CONTROL_FLAG, BatchHeader, read_end_transaction_marker
+from raftkafka.storage.record_batch import CONTROL_FLAG, BatchHeader, read_end_transaction_marker, read_header, validate
+from raftkafka.storage.segment import LogSegment
 from raftkafka.storage.segments import SegmentList
 
 RECALLED_BYTES = 8 << 20
@@ -31,21 +34,36 @@ def replaying_producers(
     for segment in segments:
         if segment.next_offset <= start_offset or (end_offset is not None and segment.base_offset >= end_offset):
             continue
-        for position, header in segment.walk(segment.find(start_offset)[0]):
+        for item in segment.walk_with_holes(segment.find(start_offset)[0]):
             batch_count += 1
             if batch_count % BATCHES_PER_STEP == 0:
                 yield BATCHES_PER_STEP * WALK_US
-            if header.producer_id < 0:
+            if isinstance(item, Hole):
+                for marker in item.markers:
+                    if marker.offset >= start_offset:
+                        replay_marker(producers, marker)
                 continue
-            if not header.attributes & CONTROL_FLAG:
-                producers.appended(header, header.base_offset, header.last_offset)
-                continue
-            marker = read_end_transaction_marker(segment.read_batch(position, header))
-            if marker is None:
-                continue
-            aborted = producers.marker_appended(header, header.last_offset, marker)
-            if aborted is not None and rebuild_index_from is not None and header.base_offset >= rebuild_index_from:
+            aborted = replay_batch(producers, segment, *item)
+            if aborted is not None and rebuild_index_from is not None and aborted.last_offset >= rebuild_index_from:
                 segment.transaction_index.append(aborted)
+
+
+def replay_batch(producers: ProducerStates, segment: LogSegment, position: int, header: BatchHeader) -> AbortedTransaction | None:
+    """Updates the producer state for one batch of a segment. Returns the transaction that it has aborted, if any."""
+    if header.producer_id < 0:
+        return None
+    if not header.attributes & CONTROL_FLAG:
+        producers.appended(header, header.base_offset, header.last_offset)
+        return None
+    batch = segment.read_batch(position, header)
+    validate(batch)  # One flipped bit turns an abort into a commit.
+    marker = read_end_transaction_marker(batch)
+    return None if marker is None else producers.marker_appended(header, header.last_offset, marker)
+
+
+def replay_marker(producers: ProducerStates, marker: LostMarker) -> AbortedTransaction | None:
+    """Like `replay_batch`, for a marker that was in a hole."""
+    return producers.marker_appended(read_header(marker.encode()), marker.offset, marker.content)
 
 
 def recalled_batches(segments: SegmentList, end_offset: int) -> list[BatchHeader]:

@@ -3,7 +3,7 @@
 Invariants
 - The scan remembers only the last batch, so its memory does not grow with the segment.
 - The scan yields after `CHUNK_BYTES` or `BATCHES_PER_STEP`, whichever comes first.
-- Any invalid data ends the scan and is reported. `log_recovery.py` decides whether it is a torn write or corruption.
+- Any invalid data ends the scan and is reported. `crash_recovery.py` decides whether it is a torn write or corruption.
 
 Sources: Apache Kafka's file formats.
 """

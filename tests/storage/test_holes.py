@@ -1,0 +1,349 @@
+"""A damaged log keeps every intact batch, and the outcome of every transaction."""
+
+from __future__ import annotations
+
+import random
+import struct
+
+import attrs
+import pytest
+
+from raftkafka.base.disk import Persist
+from raftkafka.base.errors import ApiError
+from raftkafka.base.scheduler import run_to_completion
+from raftkafka.config.topic import LogConfig
+from raftkafka.simulation.faults.file_damage import damage_file
+from raftkafka.simulation.read_committed import committed_records
+from raftkafka.storage.bounds_file import BOUNDS_FILE
+from raftkafka.storage.damage.holes import Availability
+from raftkafka.storage.damage.patch import Patch
+from raftkafka.storage.record_batch import HEADER_SIZE, ControlType, batches, crc_matches
+from tests.storage.compact_world import CompactWorld
+from tests.storage.log_world import DIRECTORY, KEY, SMALL, LogWorld, replicated
+
+ONE_SEGMENT = LogConfig(segment_bytes=1 << 20, index_interval_bytes=100, retention_ms=-1)
+VALUES = [b"value-%d" % number for number in range(30)]
+STOPS = ["killed", "stopped"]
+
+
+def filled(config: LogConfig = SMALL) -> LogWorld:
+    world = LogWorld(config)
+    for number, value in enumerate(VALUES):
+        world.append(value, epoch=number // 10)
+    return world
+
+
+def stop(world: LogWorld, how: str) -> None:
+    world.manager.verification.reported()
+    if how == "stopped":
+        world.shut_down_cleanly()
+    world.disk.kill()
+
+
+def place_of(world: LogWorld, offset: int) -> tuple[str, int]:
+    """Returns the file and the position of the batch at this offset."""
+    segment = world.log.segments.at(offset)
+    return segment.log_path, segment.find(offset)[0]
+
+
+def write_transaction(world: LogWorld, value: bytes, outcome: ControlType | None, *, sequence: int) -> int:
+    """Appends a transaction of producer 7 and one unrelated record. Returns the offset of the marker."""
+    world.append(value, producer_id=7, producer_epoch=0, base_sequence=sequence, is_transactional=True)
+    world.append(b"unrelated")
+    return -1 if outcome is None else world.end_transaction(outcome, producer_id=7).base_offset
+
+
+def read_committed(world: LogWorld) -> list[bytes | None]:
+    """Returns the values of producer 7 that a `read_committed` consumer receives."""
+    log, values = world.log, []
+    offset, end_offset = log.log_start_offset, log.last_stable_offset(log.log_end_offset)
+    while offset < end_offset:
+        read = log.read(offset, max_bytes=1 << 20, end_offset=end_offset)
+        aborted = [(each.producer_id, each.first_offset) for each in log.aborted_transactions(offset, read.next_offset)]
+        values += [record.value for record in committed_records([bytes(each) for each in read.records], aborted, offset)[0]]
+        offset = read.next_offset
+    return [value for value in values if value != b"unrelated"]
+
+
+def patch_from(source: LogWorld, world: LogWorld) -> None:
+    """Fills the first hole of `world`, as the broker does."""
+    assert world.log.damage is not None
+    hole = world.log.damage.holes[0]
+    patch = Patch(world.log, hole, hole.start_offset)
+    while patch.end_offset < hole.end_offset and patch.add(source.log.read(patch.end_offset, max_bytes=1 << 20).records[0]):
+        pass
+    copy = world.manager.begin_patch(patch)
+    run_to_completion(copy.writing())
+    world.disk.persist(Persist(0, syncs=(copy.path,)))
+    copy.swap_in()
+    run_to_completion(world.manager.examining(world.log))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("how", STOPS)
+def test_every_batch_that_damage_leaves_intact_is_served(how: str) -> None:
+    for seed in range(150):
+        rng = random.Random(seed)
+        world = filled()
+        places = [(value, *place_of(world, offset)) for offset, value in enumerate(VALUES)]
+        before = {path: world.disk.stored_bytes(path) for path in world.disk.files_in(DIRECTORY)}
+        stop(world, how)
+        description = damage_file(world.disk, rng.choice([path for path in before if path.endswith(".log")]), rng)
+        intact = []
+        for value, path, position in places:
+            ((_, header), *_) = batches(before[path], position)
+            if (
+                world.disk.stored_bytes(path)[position : position + header.size_bytes]
+                == before[path][position : position + header.size_bytes]
+            ):
+                intact.append(value)
+        world.restart()
+        try:
+            world.values()
+        except ApiError:
+            world.give_up_holes()
+        assert world.values() == intact, description
+        world.append(b"next", epoch=3)
+        world.restart()
+        world.give_up_holes()
+        assert world.values() == [*intact, b"next"], description
+
+
+@pytest.mark.parametrize("how", STOPS)
+@pytest.mark.parametrize("damage", ["flip", "remove"])
+def test_hole_ends_when_the_file_is_restored(how: str, damage: str) -> None:
+    world = filled()
+    path = world.log.segments[0].log_path
+    original = world.disk.read_file(path)
+    stop(world, how)
+    world.disk.flip_bit(path, 70) if damage == "flip" else world.disk.remove_externally(path)
+    world.restart()
+    with pytest.raises(ApiError):
+        world.values()
+    assert world.give_up_holes()
+    stop(world, how)
+    world.disk.replace_file(path, original)
+    world.restart()
+    assert world.log.damage is None and world.values() == VALUES
+    stop(world, how)
+    world.observed.clear()
+    world.restart()
+    assert world.observed == []
+
+
+@pytest.mark.parametrize("state", [3, 4], ids=["needs scan", "corrupt"])
+def test_mark_of_release_0_5_0_does_not_outlive_the_damage(state: int) -> None:
+    world = filled()
+    stop(world, "stopped")
+    header, row = struct.iter_unpack("=9Q", world.disk.read_file(f"data/{BOUNDS_FILE}"))
+    old_format = int.from_bytes(b"bounds\x00\x01")
+    world.disk.replace_file(f"data/{BOUNDS_FILE}", struct.pack("=16Q", old_format, *header[1:8], *row[:3], state, *row[4:8]))
+    world.restart()
+    assert "log-rescanned" in [event.kind for event in world.observed]
+    assert (world.log.offline_reason, world.log.damage, world.values()) == (None, None, VALUES)
+
+
+def test_log_that_ends_later_than_recorded_is_served() -> None:
+    world = filled()
+    path = world.log.segments.active.log_path
+    stop(world, "stopped")
+    world.disk.open(path).append([replicated(30, 2, b"later")])
+    world.restart()
+    assert world.values() == [*VALUES, b"later"]
+    assert not world.manager.lost
+
+
+def test_missing_start_stays_a_hole_so_that_no_follower_deletes_it() -> None:
+    world = filled()
+    first = world.log.segments[0]
+    stop(world, "killed")
+    world.disk.remove_externally(first.log_path)
+    world.restart()
+    with pytest.raises(ApiError):
+        world.log.earliest_offset()
+    world.give_up_holes()
+    assert (world.log.log_start_offset, world.log.earliest_offset()) == (0, first.next_offset)
+    assert not world.manager.lost
+    world.log.advance_log_start(first.next_offset)
+    assert world.log.damage is None
+
+
+def test_search_does_not_mistake_the_value_of_a_corrupt_record_for_a_batch() -> None:
+    world = LogWorld(ONE_SEGMENT)
+    for value in (b"first", replicated(1, 0, b"forged"), b"last"):
+        world.append(value)
+    path, position = place_of(world, 1)
+    stop(world, "killed")
+    world.disk.flip_bit(path, position + HEADER_SIZE + 1)
+    world.restart()
+    world.give_up_holes()
+    assert world.values() == [b"first", b"last"]
+
+
+def test_consumer_gets_the_corrupt_batch_while_a_stopped_replica_may_have_it() -> None:
+    world = filled(ONE_SEGMENT)
+    path, position = place_of(world, 5)
+    world.disk.flip_bit(path, position + HEADER_SIZE + 1)
+    world.restart()
+    world.log.damage.availability = Availability.ON_STOPPED_REPLICA
+    (data,) = world.log.read(5, max_bytes=1 << 20).records
+    ((_, header),) = batches(data)
+    assert header.record_count == 1 and not crc_matches(data, header)
+
+
+def test_retry_of_a_batch_in_a_hole_is_not_acknowledged() -> None:
+    world = LogWorld(ONE_SEGMENT)
+    producer = {"producer_id": 7, "producer_epoch": 0, "base_sequence": 0}
+    world.append(b"value", **producer)
+    world.disk.flip_bit(world.log.segments.active.log_path, HEADER_SIZE + 1)
+    with pytest.raises(ApiError):
+        world.log.verify_batch(0)
+    world.give_up_holes()
+    with pytest.raises(ApiError, match="first copy of this batch"):
+        world.append(b"value", **producer)
+
+
+@pytest.mark.parametrize("how", STOPS)
+@pytest.mark.parametrize("outcome", [ControlType.ABORT, ControlType.COMMIT])
+@pytest.mark.parametrize("is_last", [False, True], ids=["in the middle", "at the end"])
+def test_transaction_keeps_its_outcome_when_its_marker_is_corrupt(how: str, outcome: ControlType, is_last: bool) -> None:
+    """The flipped bit is the marker's type. The producer's next transaction has the other outcome."""
+    world = LogWorld(ONE_SEGMENT)
+    path, position = place_of(world, write_transaction(world, b"first", outcome, sequence=0))
+    if not is_last:
+        world.append(b"unrelated")
+    stop(world, how)
+    world.disk.flip_bit(path, position + HEADER_SIZE + 8)
+    world.restart()
+    world.log.found_damage("a read has failed")
+    world.give_up_holes()
+    write_transaction(world, b"second", ControlType(1 - outcome), sequence=1)
+    committed = [b"first" if outcome is ControlType.COMMIT else b"second"]
+    assert read_committed(world) == committed
+
+    follower = LogWorld(ONE_SEGMENT)
+    while follower.log.log_end_offset < world.log.log_end_offset:
+        follower.log.append_as_follower(world.log.read(follower.log.log_end_offset, max_bytes=1 << 20, is_for_follower=True).records[0])
+    assert follower.give_up_holes() == [(2, 3)]
+    for replica in (world, follower):
+        replica.restart()
+        replica.give_up_holes()
+        assert read_committed(replica) == committed
+
+
+@pytest.mark.parametrize(
+    ("how", "outcome"), [("killed", ControlType.ABORT), ("stopped", ControlType.ABORT), ("stopped", ControlType.COMMIT)]
+)
+def test_leader_writes_the_marker_again_that_its_log_lost_at_the_end(how: str, outcome: ControlType) -> None:
+    world = LogWorld(ONE_SEGMENT)
+    path, position = place_of(world, write_transaction(world, b"first", outcome, sequence=0))
+    stop(world, how)
+    world.disk.shorten_externally(path, position)
+    world.restart()
+    world.log.accept_end(leader_epoch=0)
+    write_transaction(world, b"second", ControlType(1 - outcome), sequence=1)
+    assert read_committed(world) == [b"first" if outcome is ControlType.COMMIT else b"second"]
+
+
+@pytest.mark.parametrize("outcome", [ControlType.ABORT, ControlType.COMMIT])
+@pytest.mark.parametrize("suffixes", [(".log",), (".log", ".txnindex", ".index", ".timeindex", ".snapshot")], ids=["log", "all files"])
+def test_transaction_keeps_its_outcome_when_the_segment_of_its_marker_is_removed(outcome: ControlType, suffixes: tuple[str, ...]) -> None:
+    world = LogWorld(ONE_SEGMENT)
+    write_transaction(world, b"first", None, sequence=0)
+    world.log.roll()
+    world.end_transaction(outcome, producer_id=7)
+    world.log.roll()
+    write_transaction(world, b"second", ControlType(1 - outcome), sequence=1)
+    stop(world, "stopped")
+    for suffix in suffixes:
+        world.disk.remove_externally(f"{DIRECTORY}/{2:020}{suffix}")
+    for _ in range(2):
+        world.restart()
+        assert world.give_up_holes() == [(2, 3)]
+        assert read_committed(world) == [b"first" if outcome is ControlType.COMMIT else b"second"]
+        stop(world, "stopped")
+
+
+@pytest.mark.parametrize("damage", ["remove", "flip"])
+def test_damaged_transaction_index_is_rebuilt(damage: str) -> None:
+    world = LogWorld(ONE_SEGMENT)
+    write_transaction(world, b"aborted", ControlType.ABORT, sequence=0)
+    path = world.log.segments.active.transaction_index.path
+    stop(world, "stopped")
+    world.disk.remove_externally(path) if damage == "remove" else world.disk.flip_bit(path, 9)
+    world.restart()
+    assert read_committed(world) == []
+
+
+def test_shortened_time_index_does_not_let_retention_delete_records_early() -> None:
+    world = LogWorld(attrs.evolve(SMALL, retention_ms=10))
+    for number in range(12):
+        world.append(b"value", timestamp=1_000 * number)
+    first = world.log.segments[0]
+    stop(world, "stopped")
+    world.disk.shorten_externally(first.time_index.path, 12)
+    world.restart()
+    assert world.log.retention(first.max_timestamp, world.log.log_end_offset) == 0
+
+
+@pytest.mark.parametrize("damage", ["flip", "remove", "shorten"])
+def test_patch_restores_the_bytes_of_the_segment(damage: str) -> None:
+    world, source = filled(), filled()
+    path = world.log.segments[1].log_path
+    stop(world, "killed")
+    {"flip": lambda: world.disk.flip_bit(path, 70), "remove": lambda: world.disk.remove_externally(path)}.get(
+        damage, lambda: world.disk.shorten_externally(path, 100)
+    )()
+    world.restart()
+    patch_from(source, world)
+    assert world.log.damage is None and world.values() == VALUES
+    assert world.disk.read_file(path) == source.disk.read_file(path)
+    assert world.log.epochs.entries == source.log.epochs.entries
+
+
+def test_patch_rejects_the_batch_of_a_diverged_log() -> None:
+    world = filled(ONE_SEGMENT)
+    path, position = place_of(world, 15)
+    world.disk.flip_bit(path, position + HEADER_SIZE)
+    world.restart()
+    (hole,) = world.log.damage.holes
+    assert not Patch(world.log, hole, 15).add(replicated(15, 0, b"diverged"))
+    assert Patch(world.log, hole, 15).add(replicated(15, 1, b"value-15"))
+
+
+@pytest.mark.parametrize("offset", [4, 5, 6, 9])
+def test_truncation_at_a_hole_leaves_a_log_that_continues(offset: int) -> None:
+    world = filled(ONE_SEGMENT)
+    path, position = place_of(world, 5)
+    world.disk.flip_bit(path, position + HEADER_SIZE)
+    world.restart()
+    world.log.truncate_to(offset)
+    end_offset = world.log.log_end_offset
+    assert end_offset == (5 if offset == 6 else offset)
+    world.append(b"next", epoch=3)
+    world.restart()
+    assert world.give_up_holes() == ([(5, 6)] if offset == 9 else [])
+    assert world.values() == [*(value for value in VALUES[:end_offset] if value != VALUES[5]), b"next"]
+
+
+def test_compaction_waits_until_a_hole_is_lost_and_then_continues() -> None:
+    world = CompactWorld()
+    for value in VALUES:
+        world.append((b"key", value))
+    world.disk.flip_bit(world.log.segments[0].log_path, HEADER_SIZE + 8)
+    size_bytes = world.log.size_bytes
+    world.restart()
+    world.clean()
+    assert world.log.size_bytes == size_bytes
+    world.log.damage.availability = Availability.LOST
+    world.clean()
+    assert world.log.size_bytes < size_bytes and world.log.damage is None
+
+
+def test_directory_of_an_earlier_topic_is_not_adopted() -> None:
+    world = filled()
+    stop(world, "stopped")
+    world.disk.remove_externally(f"{DIRECTORY}/partition.metadata")
+    manager = world._new_manager()
+    run_to_completion(manager.adopting(KEY._replace(topic_id=bytes(16)), "events"))
+    assert len(manager) == 0

@@ -1,4 +1,4 @@
-"""Finds in a node's log the replicas that its current process has recreated or found incomplete.
+"""Finds in a node's log the replicas that its current process has recreated, repaired or found incomplete.
 
 The metadata does not record that, and such a replica is usually in sync again before anyone asks for the status.
 """
@@ -17,7 +17,7 @@ _FIRST_EVENT = b"] started epoch="
 """Each process logs this once, before it opens its partition logs."""
 _EVENTS = {
     "incomplete or recreated": re.compile(rb"\] log-incomplete topic=(\S+) partition=(\d+)"),
-    "salvaged": re.compile(rb"\] log-salvaged topic=(\S+) partition=(\d+)"),
+    "repaired from another replica": re.compile(rb"\] log-patched topic=(\S+) partition=(\d+)"),
     "set aside as a stray log": re.compile(rb"\] log-marked-stray directory=.*/(\S+)-(\d+)'? new_name="),
 }
 

@@ -24,7 +24,7 @@ from raftkafka.cluster.processes import pid_of
 from raftkafka.cluster.securing import security_of
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
-from raftkafka.protocol.messages.describe_failures import DescribeFailuresRequest, DescribeFailuresResponse
+from raftkafka.protocol.messages.describe_failures import DescribeFailuresRequest, DescribeFailuresResponse, NotableLog
 from raftkafka.protocol.messages.describe_quorum import (
     DescribeQuorumRequest,
     DescribeQuorumResponse,
@@ -128,6 +128,8 @@ class ClusterView:
     failure_count: int = 0
     """The number of unexpected errors that the responding node has contained since it started."""
     last_failure: str = ""
+    logs: tuple[NotableLog, ...] = attrs.field(default=(), eq=False, metadata=_NOT_IN_JSON)
+    """The responding node's logs that are damaged or have no leader."""
     racks: Mapping[int, str | None] = attrs.field(factory=dict, eq=False, metadata=_NOT_IN_JSON)
     cordoned: tuple[int, ...] = attrs.field(default=(), metadata=_NOT_IN_JSON)
     """The brokers whose log directories all reject new replicas. Only `elastic.describe` fills in this field, together with the sizes."""
@@ -288,13 +290,13 @@ def parse_quorum(response: DescribeQuorumResponse) -> QuorumView:
 
 
 async def with_failures(view: ClusterView, connection: BrokerConnection) -> ClusterView:
-    """Adds the node's failure count. An older node does not support DescribeFailures and closes the connection."""
+    """Adds the node's failures and notable logs. An older node does not support DescribeFailures and closes the connection."""
     try:
         response: DescribeFailuresResponse = await connection.request(DescribeFailuresRequest())
     except (RequestFailed, PeerError):
         return view
     last = response.places[0].last_error if response.places else ""
-    return attrs.evolve(view, failure_count=response.count, last_failure=last)
+    return attrs.evolve(view, failure_count=response.count, last_failure=last, logs=tuple(response.logs))
 
 
 def parse_partitions(response: MetadataResponse) -> tuple[PartitionView, ...]:

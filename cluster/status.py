@@ -14,6 +14,7 @@ import attrs
 
 from raftkafka.cluster.hints import counted, listed
 from raftkafka.cluster.layout import ClusterLayout, existing_layout
+from raftkafka.cluster.lost_records import awaits_consent, consent_report, holes_report, notable_logs, unclean_election_report
 from raftkafka.cluster.metadata_damage import rejoining_explanation
 from raftkafka.cluster.replica_damage import damaged_replicas_report
 from raftkafka.cluster.screen import causes_report, failures_report, nodes_table, quorum_line
@@ -25,7 +26,6 @@ from raftkafka.cluster.topics_screen import (
     describe_offline_logs,
     offline_logs_report,
     partitions_report,
-    unclean_election_report,
     waiting_report,
 )
 
@@ -47,6 +47,7 @@ def status_of(layout: ClusterLayout, *, everything: bool = False) -> Status:
 def describe(layout: ClusterLayout, snapshot: Snapshot, *, everything: bool = False) -> Status:
     """Formats a snapshot. The text first says what is wrong, and then lists the commands that help, in the order in which to run them."""
     view = snapshot.view
+    logs = notable_logs(snapshot)
     paragraphs = [nodes_table(layout, snapshot)]
     if view is None:
         paragraphs += [causes_report(layout), _no_controller_report(layout, snapshot)]
@@ -56,7 +57,9 @@ def describe(layout: ClusterLayout, snapshot: Snapshot, *, everything: bool = Fa
             quorum_line(view),
             partitions_report(confirmed, everything=everything, has_deleted_logs=bool(snapshot.findings.deleted_logs)),
             _silent_leaders_report(snapshot),
-            waiting_report(view.partitions),
+            waiting_report([partition for partition in view.partitions if not awaits_consent(partition, view, logs)]),
+            consent_report(view, logs, everything=everything),
+            holes_report(view, logs, everything=everything),
             offline_logs_report(layout, view),
         ]
     running = [layout.node(node.node_id) for node in snapshot.nodes if not node.report.is_halted]
@@ -66,7 +69,7 @@ def describe(layout: ClusterLayout, snapshot: Snapshot, *, everything: bool = Fa
         rejoining_explanation(layout),
         *_folder_reports(snapshot),
         _advice(layout, snapshot),
-        "" if view is None else unclean_election_report(layout, view),
+        "" if view is None else unclean_election_report(layout, view, logs, everything=everything),
     ]
     fields = {"cluster": layout.name, "well": snapshot.health is Health.HEALTHY, "view": None if view is None else view.as_json()}
     return Status(answered=view is not None, text="\n\n".join(filter(None, paragraphs)), line=json.dumps(fields))
@@ -79,6 +82,10 @@ def short_diagnosis(snapshot: Snapshot) -> str:
         return " ".join([*sentences, "No node reaches an active controller."])
     if lacking := [str(partition.metadata.id) for partition in snapshot.partitions if not partition.is_fully_replicated]:
         sentences.append(f"Offline or under-replicated: {listed(lacking)}.")
+    if consent := consent_report(snapshot.view, notable_logs(snapshot), everything=False):
+        sentences.append(f"{consent} Otherwise, request an unclean leader election.")
+    if snapshot.is_repairing_logs:
+        sentences.append(holes_report(snapshot.view, notable_logs(snapshot), everything=False))
     lost_logs = {node_id: describe_offline_logs(node_id, logs) for node_id, logs in snapshot.view.offline_logs().items()}
     lost_logs |= snapshot.findings.deleted_logs
     sentences += [f"Restart node {node_id}, because {reason}." for node_id, reason in lost_logs.items()]

@@ -56,22 +56,9 @@ def waiting_report(partitions: Sequence[PartitionView]) -> str:
         why = "is the only replica known to have" if len(awaited) == 1 else "are known to have"
         heading = f"{what} for {nodes}, which {why} all committed records."
         if needs_all:
-            heading = f"{what} for nodes {_ids(sorted(awaited))}. The last leader's log is incomplete, so all logs must be compared."
+            heading = f"{what} for nodes {_ids(sorted(awaited))}. The last leader's log may be incomplete, so all logs must be compared."
         lines.append(heading)
     return "\n".join(lines)
-
-
-def unclean_election_report(layout: ClusterLayout, view: ClusterView) -> str:
-    """Says how to continue without the nodes that offline partitions wait for. Returns an empty string if no other replica is running."""
-    offline = [partition for partition in view.partitions if partition.leader_id < 0]
-    candidates = {node_id for partition in offline for node_id in partition.replicas if node_id not in partition.offline}
-    if not candidates.intersection(view.live):
-        return ""
-    live = ",".join(node.address for node in layout.nodes if node.node_id in view.live)
-    return (
-        "To elect an out-of-sync replica instead, which may lose records:\n"
-        f"  raftkafka leader-election --bootstrap-server {live} --election-type unclean --all-topic-partitions"
-    )
 
 
 def offline_logs_report(layout: ClusterLayout, view: ClusterView) -> str:
@@ -81,8 +68,7 @@ def offline_logs_report(layout: ClusterLayout, view: ClusterView) -> str:
         if partitions := view.offline_logs().get(node.node_id):
             paragraphs.append(
                 f"{describe_offline_logs(node.node_id, partitions)}. The reason is in {node.log_path}.\n"
-                "Repair the disk if it has failed, and restart the node. It copies a damaged log again from the leader. Without another\n"
-                "replica, it keeps the records that it can still read."
+                "Repair the disk if it has failed, and restart the node. It keeps the records that it can read, and fetches the others."
             )
     return "\n".join(paragraphs)
 

@@ -19,6 +19,7 @@ from raftkafka.cluster.snapshot import NO_QUORUM, ClusterView, PartitionView, Qu
 from raftkafka.cluster.state.nodes import Network, NodeHealth, NodeSnapshot, node_health
 from raftkafka.cluster.state.partitions import Circumstances, PartitionSnapshot, Replication, derive_replication
 from raftkafka.cluster.state.reports import FolderFindings, NodeReport
+from raftkafka.storage.damage.holes import Availability
 
 _NO_FINDINGS = FolderFindings()
 
@@ -76,8 +77,14 @@ class Snapshot:
     @property
     def is_in_sync(self) -> bool:
         """Whether every node works and is unfenced, and every replica is in sync. Faults that harm neither may be in force."""
-        has_lost_data = bool(self.findings.deleted_logs or self.findings.rejoining)
+        has_lost_data = bool(self.findings.deleted_logs or self.findings.rejoining) or self.is_repairing_logs
         return all(node.is_active for node in self.nodes) and self.replication.is_fully_replicated and not has_lost_data
+
+    @property
+    def is_repairing_logs(self) -> bool:
+        """Whether a replica cannot read records that another replica may have."""
+        views = [node.report.responses.view for node in self.nodes]
+        return any(log.holes and log.availability != Availability.LOST for view in views if view is not None for log in view.logs)
 
     @property
     def has_ongoing_faults(self) -> bool:

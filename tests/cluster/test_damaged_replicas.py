@@ -1,9 +1,14 @@
-"""Real nodes keep their records when one replica is damaged. `tests/simulation/test_damaged_replicas.py` has the many variants."""
+"""Real nodes keep their records when replicas are damaged, and each repair that the manual describes works.
+
+`tests/simulation/test_damaged_replicas.py` and `test_damage_on_several_replicas.py` there have the many variants.
+"""
 
 from __future__ import annotations
 
 import json
 import shutil
+import subprocess
+import sys
 from collections.abc import Callable
 from pathlib import Path
 
@@ -13,7 +18,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from raftkafka.cluster.status import status_of
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.storage.record_batch import HEADER_SIZE, batches
-from raftkafka.testing import Cluster, ClusterError
+from raftkafka.testing import Cluster
 from raftkafka.tools.librdkafka.clients import records_of
 from tests.cluster.real_cluster import RealCluster
 
@@ -73,45 +78,149 @@ def test_replica_that_lost_its_last_batch_or_its_directory_is_not_elected_after_
     assert segment.read_bytes() == data
 
 
-def test_corrupt_leader_is_replaced_and_the_remedy_in_the_status_repairs_it(own_cluster: Start) -> None:
+def run_advised_election(cluster: RealCluster, *, loss: str) -> None:
+    """Waits until the status names this loss, and runs the command that it gives, as a shell would."""
+    text = wait_until(lambda: text if loss in (text := status_of(cluster.layout).text) else None, what=f"a status with {loss!r}")
+    (command,) = text.partition("To accept that loss, run:\n")[2].splitlines()
+    subprocess.run(command, shell=True, check=True, timeout=TIMEOUT_S)
+
+
+def with_stale_follower(cluster: RealCluster) -> tuple[int, int]:
+    """Returns the stopped leader of the topic t, which has all `VALUES`, and its stopped follower, which has the first 30."""
+    cluster.create_topic("t", replicas=2, config={"min.insync.replicas": "1"})
+    produce(cluster, "t", VALUES[:30])
+    partition = cluster.partition_view("t")
+    assert partition is not None
+    (follower,) = set(partition.replicas) - {partition.leader_id}
+    cluster.stop(follower)
+    produce(cluster, "t", VALUES[30:])
+    cluster.stop(partition.leader_id)
+    return partition.leader_id, follower
+
+
+def flip_bit_in(segment: Path, value: bytes) -> None:
+    with segment.open("r+b") as file:
+        position = file.read().index(value)
+        file.seek(position)
+        file.write(bytes([value[0] ^ 1]))
+
+
+def test_running_leader_fetches_a_corrupt_batch_from_a_follower(own_cluster: Start) -> None:
     cluster = own_cluster()
     cluster.create_topic("t", replicas=3)
     produce(cluster, "t", VALUES)
     damaged = cluster.leader_of("t")
-    with segment_of(cluster, damaged, "t").open("r+b") as segment:
-        segment.write(bytes(HEADER_SIZE))
+    segment = segment_of(cluster, damaged, "t")
+    original = segment.read_bytes()
+    with segment.open("r+b") as file:
+        file.write(bytes(HEADER_SIZE))
 
     assert consume(cluster, "t", len(VALUES)) == VALUES
-    produce(cluster, "t", [b"new"])
-    partition = cluster.partition_view("t")
-    assert partition is not None and partition.offline == (damaged,) and damaged not in partition.isr
-    assert "log-offline topic=t" in cluster.log_of(damaged)
-    status = status_of(cluster.layout)
-    assert not json.loads(status.line)["well"]
-    assert f"the log of t-0 is offline on node {damaged}" in status.text
+    cluster.wait_healed()
+    assert segment.read_bytes() == original
+    assert "repaired from another replica: t-0" in status_of(cluster.layout).text
+
+
+def test_restart_repairs_a_corrupt_record_that_only_consumers_have_noticed(own_cluster: Start) -> None:
+    cluster = own_cluster()
+    cluster.create_topic("t", replicas=3)
+    produce(cluster, "t", VALUES)
+    damaged = cluster.leader_of("t")
+    segment = segment_of(cluster, damaged, "t")
+    original = segment.read_bytes()
+    flip_bit_in(segment, VALUES[50])
+    assert consume(cluster, "t", len(VALUES)) != VALUES  # As in Apache Kafka, the leader sends what it wrote without a check.
 
     cluster.stop(damaged)
     cluster.start(damaged)
+    assert consume(cluster, "t", len(VALUES)) == VALUES
+    wait_until(lambda: segment.read_bytes() == original, what="the repair")
+
+
+def test_replica_whose_directory_was_moved_away_fetches_everything_again(own_cluster: Start, tmp_path: Path) -> None:
+    cluster = own_cluster()
+    cluster.create_topic("t", replicas=3)
+    produce(cluster, "t", VALUES)
+    damaged = cluster.leader_of("t")
+    cluster.stop(damaged)
+    segment = segment_of(cluster, damaged, "t")
+    shutil.move(segment.parent, tmp_path / "moved")
+    cluster.start(damaged)
     cluster.wait_healed()
-    assert segment_of(cluster, damaged, "t").read_bytes() == segment_of(cluster, cluster.leader_of("t"), "t").read_bytes()
-    assert "is offline on node" not in status_of(cluster.layout).text
+    assert segment.read_bytes() == (tmp_path / "moved" / segment.name).read_bytes()
 
 
-def test_wait_until_healthy_names_the_offline_log_of_an_only_replica_and_a_restart_salvages_it() -> None:
+def test_status_names_the_stopped_replica_that_can_fill_a_hole(own_cluster: Start) -> None:
+    cluster = own_cluster()
+    leader, follower = with_stale_follower(cluster)
+    with segment_of(cluster, leader, "t").open("r+b") as file:
+        file.write(bytes(HEADER_SIZE))
+    cluster.start(leader)
+    wait_until(lambda: f"It fetches them when node {follower} returns." in status_of(cluster.layout).text, what="the status")
+    assert not json.loads(status_of(cluster.layout).line)["well"]
+    cluster.start(follower)
+    assert consume(cluster, "t", len(VALUES)) == VALUES
+
+
+def test_consumers_skip_a_hole_when_the_stopped_replica_is_unregistered(own_cluster: Start) -> None:
+    cluster = own_cluster()
+    leader, follower = with_stale_follower(cluster)
+    segment = segment_of(cluster, leader, "t")
+    (_, first), *_ = batches(segment.read_bytes())
+    with segment.open("r+b") as file:
+        file.write(bytes(HEADER_SIZE))
+    cluster.start(leader)
+    unregister = [str(Path(sys.executable).with_name("raftkafka")), "kafka-cluster", "unregister", "--id", str(follower)]
+    subprocess.run([*unregister, "--bootstrap-server", cluster.node(leader).address], check=True, timeout=TIMEOUT_S)
+    assert consume(cluster, "t", len(VALUES) - first.record_count) == VALUES[first.record_count :]
+
+
+@pytest.mark.parametrize("repair", ["restore the files", "unclean election"])
+def test_partition_whose_acknowledged_records_are_on_no_replica_waits_for_the_operator(
+    own_cluster: Start, tmp_path: Path, repair: str
+) -> None:
+    cluster = own_cluster()
+    leader, follower = with_stale_follower(cluster)
+    segment = segment_of(cluster, leader, "t")
+    shutil.move(segment, tmp_path / "saved")
+    cluster.start(leader, follower)
+    loss = f"- t-0: the offsets 30 to 99. Node {follower} would lead."
+    if repair == "unclean election":
+        run_advised_election(cluster, loss=loss)
+        produce(cluster, "t", [b"new"])
+        assert consume(cluster, "t", 31) == [*VALUES[:30], b"new"]
+    else:
+        wait_until(lambda: loss in status_of(cluster.layout).text, what="the status")
+        assert f"The log of node {leader} had ended at offset 100, and now ends at 0." in status_of(cluster.layout).text
+        cluster.stop(leader)
+        shutil.move(tmp_path / "saved", segment)
+        cluster.start(leader)
+        assert consume(cluster, "t", len(VALUES)) == VALUES
+    cluster.wait_healed()
+
+
+def test_status_says_what_an_election_without_a_stopped_replica_would_lose(own_cluster: Start) -> None:
+    cluster = own_cluster()
+    leader, follower = with_stale_follower(cluster)
+    cluster.start(follower)
+    run_advised_election(cluster, loss=f"- t-0: any records from offset 30 on, which node {leader} may have.")
+    assert consume(cluster, "t", 30) == VALUES[:30]
+
+
+def test_only_replica_serves_the_records_around_a_hole_and_all_of_them_when_the_file_is_restored() -> None:
     with Cluster(nodes=1) as cluster:
         cluster.create_topic("t", partitions=1, config={"segment.bytes": "1048576"})
         values = [b"%d" % number * 600_000 for number in range(3)]
         for value in values:
             cluster.produce("t", value)
         middle = cluster.log_path(1).parent / "data" / "t-0" / f"{1:020}.log"
+        original = middle.read_bytes()
         middle.write_bytes(bytes(HEADER_SIZE))
-        with pytest.raises(ClusterError):
-            cluster.read("t", timeout_s=3)
-        wait_until(lambda: "replicas-offline" in cluster.log_of(1), what="the controller's event")
-        with pytest.raises(ClusterError, match="Restart node 1, because the log of t-0 is offline"):
-            cluster.wait_until_healthy(timeout_s=1)
-
-        cluster.restart(1)
-        cluster.wait_until_healthy()
         assert [(record.offset, record.value) for record in cluster.read("t")] == [(0, values[0]), (2, values[2])]
-        assert "log-salvaged topic=t" in cluster.log_of(1)
+        assert "records-lost topic=t partition=0 offsets=1-1" in cluster.log_of(1)
+        cluster.wait_until_healthy()
+
+        cluster.stop(1)
+        middle.write_bytes(original)
+        cluster.start(1)
+        assert [record.value for record in cluster.read("t")] == values

@@ -1,0 +1,158 @@
+"""The part of `make cluster-status` about records that a replica cannot read, and about what an unclean election would lose."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Mapping, Sequence
+
+from raftkafka.base.advice import own_name
+from raftkafka.base.ids import NodeId, PartitionKey, TopicId
+from raftkafka.cluster.hints import MAX_LISTED, counted, listed
+from raftkafka.cluster.layout import ClusterLayout
+from raftkafka.cluster.securing import admin_properties_file
+from raftkafka.cluster.snapshot import ClusterView, PartitionView
+from raftkafka.cluster.state.snapshot import Snapshot
+from raftkafka.controller.unclean_recovery import best_logs, known_end_offset
+from raftkafka.metadata.control_messages import LogReport
+from raftkafka.protocol.messages.describe_failures import NotableLog
+from raftkafka.storage.damage.holes import Availability
+
+Logs = Mapping[PartitionKey, Mapping[int, NotableLog]]
+"""The damaged logs and those without a leader, by partition and node."""
+
+
+def notable_logs(snapshot: Snapshot) -> Logs:
+    """Returns the logs that the nodes have described."""
+    found: dict[PartitionKey, dict[int, NotableLog]] = {}
+    for node in snapshot.nodes:
+        view = node.report.responses.view
+        for log in () if view is None else view.logs:
+            found.setdefault(PartitionKey(TopicId(log.topic_id), log.partition), {})[node.node_id] = log
+    return found
+
+
+def holes_report(view: ClusterView, logs: Logs, *, everything: bool) -> str:
+    """Names the offsets that a replica cannot read, and says what happens to them. Returns an empty string if there are none."""
+    lines = []
+    for partition in view.partitions:
+        by_node = logs.get(partition.key, {})
+        sentences = [_holes_sentence(view, partition, node_id, log) for node_id, log in by_node.items() if log.holes]
+        lines += [f"warning: {partition.id}: {sentence}" for sentence in dict.fromkeys(sentences)]
+    return "\n".join(_bounded(lines, everything=everything))
+
+
+def _holes_sentence(view: ClusterView, partition: PartitionView, node_id: int, log: NotableLog) -> str:
+    offsets = listed([_offsets(hole.start_offset, hole.end_offset) for hole in log.holes])
+    if log.availability == Availability.LOST:
+        return f"no replica can read the offsets {offsets}, so consumers skip them. To get them back, restore the files on a stopped node."
+    if log.availability == Availability.UNKNOWN:
+        return f"node {node_id} cannot read the offsets {offsets}, and is fetching them from the other replicas."
+    absent = [replica for replica in partition.replicas if replica not in view.live or replica in partition.offline]
+    return f"node {node_id} cannot read the offsets {offsets}. It fetches them when {_any_of(absent)} returns."
+
+
+def awaits_consent(partition: PartitionView, view: ClusterView, logs: Logs) -> bool:
+    """Returns whether the controller has compared all logs of a partition, and will elect none of them without the operator."""
+    reports = _reports(partition, view, logs)
+    registered = [node_id for node_id in partition.last_known_elr if node_id in view.fenced]
+    if not partition.awaits_log_comparison or not reports or len(reports) < len(registered):
+        return False
+    return reports[best_logs(reports)[0]].end_offset < known_end_offset(reports)
+
+
+def consent_report(view: ClusterView, logs: Logs, *, everything: bool) -> str:
+    """Explains the partitions that only the operator can bring online. Returns an empty string if there are none."""
+    lines = []
+    for partition in view.partitions:
+        if awaits_consent(partition, view, logs):
+            reports = _reports(partition, view, logs)
+            end_offset = known_end_offset(reports)
+            node_id = next(node_id for node_id, report in reports.items() if report.expected_end_offset == end_offset)
+            lines.append(
+                f"{partition.id} has no leader, because every replica lacks acknowledged records. The log of node {node_id} had ended at "
+                f"offset {end_offset}, and now ends at {reports[node_id].end_offset}."
+            )
+    if not lines:
+        return ""
+    remedy = "If you have the missing files, stop that node, put them back and start it. No record is then lost."
+    return "\n".join([*_bounded(lines, everything=everything), remedy])
+
+
+def unclean_election_report(layout: ClusterLayout, view: ClusterView, logs: Logs, *, everything: bool) -> str:
+    """Gives the command that elects leaders for the offline partitions now, and what it loses. It is empty if no replica is running."""
+    offline = [partition for partition in view.partitions if partition.leader_id < 0]
+    electable = [partition for partition in offline if _live_replicas(partition, view)]
+    if not electable:
+        return ""
+    words = ["leader-election", "--bootstrap-server", ",".join(node.address for node in layout.nodes if node.node_id in view.live)]
+    if credentials := admin_properties_file(layout.directory):
+        words += ["--command-config", credentials]
+    words += ["--election-type", "unclean"]
+    if len(electable) == 1:
+        words += ["--topic", electable[0].topic, "--partition", str(electable[0].partition)]
+    else:
+        words.append("--all-topic-partitions")
+    losses = [f"- {partition.id}: {_loss(partition, view, logs)}" for partition in electable]
+    return "\n".join(
+        [
+            "An unclean election continues without the missing records. New records then reuse their offsets, and a transaction that",
+            "ended among them is open again. It would lose:",
+            *_bounded(losses, everything=everything),
+            "To accept that loss, run:",
+            f"  {own_name()} {shlex.join(words)}",
+        ]
+    )
+
+
+def _loss(partition: PartitionView, view: ClusterView, logs: Logs) -> str:
+    """Says which replica an unclean election would choose, and which offsets it lacks."""
+    reports = _reports(partition, view, logs)
+    compares_logs = partition.awaits_log_comparison and bool(reports)
+    winner = best_logs(reports)[0] if compares_logs else NodeId(_live_replicas(partition, view)[0])
+    if winner not in reports:
+        return f"any record that node {winner} lacks."
+    end_offset = reports[winner].end_offset
+    elected = f"Node {winner} would lead."
+    if awaits_consent(partition, view, logs):
+        return f"the offsets {_offsets(end_offset, known_end_offset(reports))}. {elected}"
+    absent = [node_id for node_id in partition.awaited if node_id not in reports]
+    return f"any records from offset {end_offset} on, which {_any_of(absent)} may have. {elected}"
+
+
+def _reports(partition: PartitionView, view: ClusterView, logs: Logs) -> dict[NodeId, LogReport]:
+    """Returns what the live replicas report to the controller, in the order in which it considers them."""
+    by_node = logs.get(partition.key, {})
+    node_ids = dict.fromkeys((*partition.last_known_elr, *partition.replicas))
+    live = _live_replicas(partition, view)
+    return {NodeId(node_id): _report(by_node[node_id]) for node_id in node_ids if node_id in by_node and node_id in live}
+
+
+def _report(log: NotableLog) -> LogReport:
+    return LogReport(
+        topic_id=TopicId(log.topic_id),
+        partition=log.partition,
+        start_offset=log.start_offset,
+        end_offset=log.end_offset,
+        last_epoch=log.last_epoch,
+        expected_end_offset=log.expected_end_offset,
+        unreadable_count=sum(hole.end_offset - hole.start_offset for hole in log.holes),
+    )
+
+
+def _live_replicas(partition: PartitionView, view: ClusterView) -> list[int]:
+    return [node_id for node_id in partition.replicas if node_id in view.live and node_id not in partition.offline]
+
+
+def _offsets(start_offset: int, end_offset: int) -> str:
+    return str(start_offset) if end_offset == start_offset + 1 else f"{start_offset} to {end_offset - 1}"
+
+
+def _any_of(node_ids: Sequence[int]) -> str:
+    return " or ".join(f"node {node_id}" for node_id in node_ids) or "another replica"
+
+
+def _bounded(lines: Sequence[str], *, everything: bool) -> list[str]:
+    if everything or len(lines) <= MAX_LISTED:
+        return list(lines)
+    hidden = counted(len(lines) - MAX_LISTED, "more line")
+    return [*lines[:MAX_LISTED], f"... and {hidden}. Add ALL=1 (make) or --all to see them."]

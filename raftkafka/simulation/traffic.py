@@ -2,16 +2,24 @@
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Collection
+
+import msgpack
 
 from raftkafka.broker.quorum.control_frames import RaftFrame, decode_control
 from raftkafka.faults.message_types import REPLICA_FETCH, REQUEST, RESPONSE
 from raftkafka.protocol.api_keys import FETCH_KEY
-from raftkafka.protocol.framing import frames_of, read_request_header
+from raftkafka.protocol.framing import frames_of
 from raftkafka.protocol.registry import APIS
 from raftkafka.simulation.events import EventHeap
 from raftkafka.simulation.holds import Envelope
 from raftkafka.simulation.network import Side
+
+CHECKSUM_BYTES = 8
+_CONTROL_TYPES: dict[tuple[int, int | None], str] = {}
+"""The known types of control frames, by their kind and, for a Raft message, its type number."""
+_envelope = functools.lru_cache(maxsize=4_096)(Envelope)
 
 
 class Traffic:
@@ -23,27 +31,40 @@ class Traffic:
         self._heap = heap
         self._nodes = nodes
         self._controller_port = controller_port
-        self._awaited: dict[tuple[int, int], str] = {}
-        """The API of each request without a response, by connection number and correlation id."""
+        self._awaited: dict[tuple[int, bytes], str] = {}
+        """The type of each response that is still to come, by connection number and correlation id."""
 
     def read(self, side: Side, data: bytes) -> list[Envelope]:
         """Returns the envelope of each message in one write."""
-        envelopes = [Envelope(side.machine, side.peer_machine, self._type_of(side, memoryview(frame))) for frame in frames_of(data)]
-        for envelope in envelopes:
+        envelopes = []
+        for frame in frames_of(data):
+            envelope = _envelope(side.machine, side.peer_machine, self._type_of(side, frame))
             self.last_sent_us[envelope] = self._heap.now_us
+            envelopes.append(envelope)
         return envelopes
 
-    def _type_of(self, side: Side, frame: memoryview) -> str:
+    def _type_of(self, side: Side, frame: bytes) -> str:
         route = side.route or side.peer.route
         assert route is not None
         is_between_nodes = route.source in self._nodes
         if is_between_nodes and route.port == self._controller_port:
-            message, _ = decode_control(frame)
-            return type(message.message if isinstance(message, RaftFrame) else message).__name__
+            return _control_type_of(frame)
         if side.route is None:
-            correlation_id = int.from_bytes(frame[:4], "big")
-            return self._awaited.pop((side.number, correlation_id)) + RESPONSE
-        header, _ = read_request_header(frame)
-        api = REPLICA_FETCH if is_between_nodes and header.api_key == FETCH_KEY else APIS[header.api_key].name
-        self._awaited[side.number, header.correlation_id] = api
+            return self._awaited.pop((side.number, frame[:4]))
+        api_key = frame[1] | frame[0] << 8
+        api = REPLICA_FETCH if is_between_nodes and api_key == FETCH_KEY else APIS[api_key].name
+        self._awaited[side.number, frame[4:8]] = api + RESPONSE
         return api + REQUEST
+
+
+def _control_type_of(frame: bytes) -> str:
+    """Returns the type of a frame on the controller listener. Only the first frame of each type is decoded completely."""
+    _, kind, _, body = msgpack.unpackb(frame[CHECKSUM_BYTES:], use_list=False, strict_map_key=False)
+    name = _CONTROL_TYPES.get((kind, None)) or _CONTROL_TYPES.get((kind, body[0] if body else None))
+    if name is None:
+        message, _ = decode_control(memoryview(frame))
+        if isinstance(message, RaftFrame):
+            name = _CONTROL_TYPES[kind, body[0]] = type(message.message).__name__
+        else:
+            name = _CONTROL_TYPES[kind, None] = type(message).__name__
+    return name

@@ -39,6 +39,8 @@ class LoadChecker:
         """Checks the shards that have become active since the last call; raises `Violation`."""
         components = self._components
         _, shares = components.services.share.in_use
+        if shares is None and not self._group_loads and not self._transaction_loads:
+            return
         load_count = sum(self._group_loads.values()) + sum(self._transaction_loads.values())
         load_count += 0 if shares is None else sum(shares.load_times_ms.values())
         if load_count == self._load_count:

@@ -7,6 +7,7 @@ Invariants
 
 from __future__ import annotations
 
+import struct
 from bisect import bisect_left
 from collections.abc import Iterator
 from itertools import groupby
@@ -21,6 +22,9 @@ from raftkafka.storage.damage.holes import is_stand_in
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import CONTROL_FLAG, CRC_START, HEADER, HEADER_SIZE, LENGTH_OVERHEAD, MAGIC, read_header
 from raftkafka.storage.segment import LogSegment
+
+_HEADER_START = struct.Struct(">qiibIhi")
+"""The fields of a batch header up to the last offset delta."""
 
 
 class Batch(NamedTuple):
@@ -45,6 +49,14 @@ class Producer(NamedTuple):
     last_offset: int
 
 
+class _SealedSegment(NamedTuple):
+    data: bytes
+    size_bytes: int
+    batches: list[Batch]
+    bases: list[int]
+    places: list[tuple[str, int, int]]
+
+
 class LogMirror:
     """The batches of one replica's log, in order. `damaged` is the first batch that fails its checksum, if any."""
 
@@ -61,6 +73,8 @@ class LogMirror:
         self._last_position = -1
         self._last_header = bytearray()
         self._version = 0
+        self._sealed: dict[str, _SealedSegment] = {}
+        """The result of reading each sealed segment, by path. It stays valid while the file has the same bytes."""
 
     def update(self, log: PartitionLog) -> int:
         """Reads new batches. Returns the index of the first new batch, or 0 if batches that were already read have changed."""
@@ -134,10 +148,30 @@ class LogMirror:
         self.has_holes = log.damage is not None
         for segment in log.segments:
             self._segment, self._position, self._last_position = segment, 0, -1
-            if segment.size_bytes:
+            if not segment.size_bytes:
+                continue
+            if segment is log.segments.active:
                 self._read(segment, self._disk.peek(segment.log_path))
+            else:
+                self._read_sealed(segment)
         common = min(len(before), len(self.batches))
         return common if before[:common] == self.batches[:common] else 0
+
+    def _read_sealed(self, segment: LogSegment) -> None:
+        """Reads a sealed segment. Comparing its bytes with the last reading is far cheaper than parsing them at every roll."""
+        data = self._disk.peek(segment.log_path)
+        known = self._sealed.get(segment.log_path)
+        if known is not None and known.size_bytes == segment.size_bytes and known.data == data:
+            self.batches += known.batches
+            self._bases += known.bases
+            self._places += known.places
+            return
+        first = len(self.batches)
+        self._read(segment, data)
+        if self.damaged is None:
+            self._sealed[segment.log_path] = _SealedSegment(
+                bytes(data), segment.size_bytes, self.batches[first:], self._bases[first:], self._places[first:]
+            )
 
     def _read(self, segment: LogSegment, data: bytearray) -> None:
         position, end = self._position, min(segment.size_bytes, len(data))
@@ -184,7 +218,7 @@ class LogMirror:
 
 def _header(data: bytearray, position: int) -> tuple[Batch, int, bool]:
     """Returns the batch at a position, its size, and whether its header is plausible."""
-    base_offset, length, epoch, magic, crc, _, delta, *_ = HEADER.unpack_from(data, position)
+    base_offset, length, epoch, magic, crc, _, delta = _HEADER_START.unpack_from(data, position)
     size_bytes = length + LENGTH_OVERHEAD
     return Batch(base_offset, base_offset + delta + 1, epoch, crc), size_bytes, magic == MAGIC and size_bytes >= HEADER_SIZE
 

@@ -52,7 +52,7 @@ class RaftChecker:
         voter_set = history.current
         if voter_set is not self._voters:
             self._voters, self._voters_view = voter_set, voters_view(voter_set)
-        view = RaftView(
+        fields = (
             state.node_id,
             state.epoch,
             state.voted_for,
@@ -69,9 +69,9 @@ class RaftChecker:
             self._voters_view,
             history.last_change,
         )
-        before = self._view
-        if view != before:
-            self._view = view
+        view = before = self._view
+        if view is None or fields != view:  # Most steps change nothing, and a plain tuple is cheaper to build.
+            view = self._view = RaftView(*fields)
             self._changed(before, view, now_ms)
         self._was_rejoining = state.is_rejoining
         if type(role) is Leader:

@@ -60,11 +60,11 @@ class ResponseChecker:
         """See `FrameListener`."""
         if connection.listener == CONTROLLER_LISTENER or connection in self._followers:
             return
-        view = memoryview(frame)
-        header, offset = read_request_header(view)
-        prepare = CHECKS.get(header.api_key)
+        prepare = CHECKS.get(int.from_bytes(frame[:2], "big"))
         if prepare is None:
             return
+        view = memoryview(frame)
+        header, offset = read_request_header(view)
         request: Any
         if header.api_key == FETCH_KEY:
             request = partial(decode_fetch_request, view, offset, header.api_version)  # Most responses have no records to check.

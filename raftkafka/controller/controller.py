@@ -437,7 +437,9 @@ class QuorumController:
         the brokers that may now shut down, so that clients stop using them.
         """
         for node_id in self._responses.release_applied(self._all_applied, now_ms):
-            self._fence(node_id, phrase("reasons.shut-down"), now_ms)
+            broker = self._pending.brokers.get(node_id)
+            if broker is not None and broker.in_controlled_shutdown:  # A new process may have registered while the response waited.
+                self._fence(node_id, phrase("reasons.shut-down"), now_ms)
 
     def _all_applied(self, offset: int, except_node: NodeId | None) -> bool:
         return all(

@@ -195,6 +195,22 @@ def test_shutdown_heartbeat_gets_a_timely_response_when_brokers_lag() -> None:
     assert [reply.should_shutdown for reply in replies] == [True]
 
 
+def test_shutdown_of_an_earlier_process_does_not_fence_its_successor(world: World) -> None:
+    """The process is killed while its shutdown waits for broker 3, and the next process is unfenced before broker 3 catches up."""
+    epoch = world.epoch(1)
+    world.start(world.heartbeat_request(1, want_shutdown=True))
+    world.start(
+        RegisterBroker(node_id=NodeId(1), cluster_id=CLUSTER_ID, incarnation_id=b"i" * 16, listeners=(), previous_broker_epoch=epoch)
+    )
+    world.commit()
+    world.start(world.heartbeat_request(1))
+    world.commit()
+    assert world.image.brokers[NodeId(1)].is_active
+    world.apply_everywhere()
+    world.commit()
+    assert world.image.brokers[NodeId(1)].is_active
+
+
 def test_last_broker_may_shut_down(world: World) -> None:
     for node in (2, 3):
         world.kill(node)

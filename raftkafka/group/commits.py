@@ -170,11 +170,16 @@ def commit_records(
 
 
 def fetch(
-    table: GroupTable, request: OffsetFetchRequestGroup, api_version: int, topics: TopicResolver, *, require_stable: bool = False
+    table: GroupTable,
+    request: OffsetFetchRequestGroup,
+    api_version: int,
+    topics: TopicResolver,
+    *,
+    unstable: Collection[TopicPartition] = (),
 ) -> OffsetFetchResponseGroup:
     """Returns a group's committed offsets for the requested partitions, or for all partitions. A partition without an offset gets -1.
 
-    With `require_stable`, a partition whose offset an open transaction may change gets UNSTABLE_OFFSET_COMMIT (KIP-447).
+    A partition in `unstable`, whose offset a transaction may change, gets UNSTABLE_OFFSET_COMMIT (KIP-447).
     """
     consumer_group = table.consumers.get(request.group_id)
     if consumer_group is not None and not table.settings.unsafe_skips(Rule.FENCE_STALE_EPOCHS):
@@ -185,9 +190,8 @@ def fetch(
         except ApiError as error:
             return fail_fetch(request, error)
     response = _fetch(table, request, api_version, topics)
-    staged = table.state.staged.partitions(request.group_id) if require_stable else ()
-    if staged:
-        _reject_unstable(response, staged, topics, by_id=api_version >= FIRST_VERSION_WITH_TOPIC_IDS)
+    if unstable:
+        _reject_unstable(response, unstable, topics, by_id=api_version >= FIRST_VERSION_WITH_TOPIC_IDS)
     return response
 
 

@@ -428,16 +428,20 @@ class GroupCoordinator(Coordinator[GroupShard]):
             done(commits.fail_fetch(group, error))
             return
 
+        if not require_stable:
+            done(commits.fetch(table, group, api_version, self._topics))
+            return
+        # A marker that is appended during the wait ends the staging at once, but its offsets are served only once it is committed.
+        staged_before = set(table.state.staged.partitions(group.group_id))
+
         def stable(error: ApiError | None, _: Instant) -> None:
             if error is not None:
                 done(commits.fail_fetch(group, error))
             else:
-                done(commits.fetch(table, group, api_version, self._topics, require_stable=require_stable))
+                unstable = staged_before.union(table.state.staged.partitions(group.group_id))
+                done(commits.fetch(table, group, api_version, self._topics, unstable=unstable))
 
-        if require_stable:
-            table.after_commit(stable, instant)
-        else:
-            stable(None, instant)
+        table.after_commit(stable, instant)
 
     # --- administration
 

@@ -133,6 +133,32 @@ def test_partition_is_unstable_until_the_transaction_ends_even_if_a_later_offset
     assert fetch_all() == {1: (1, 0), 0: (20, 0)}
 
 
+def test_stable_fetch_does_not_return_the_old_offset_while_a_marker_is_being_replicated() -> None:
+    """The fetch waits for an earlier write. The transaction's marker is appended meanwhile, and is committed only afterwards."""
+    world = World()
+    world.commit_offset(1)
+    commit(world, 10)
+    world.log.commits_at_once = False
+    world.commit_offset(5, partition=1)
+    before_marker = world.log.end_offset(0)
+    response = world.fetch_offsets({"orders": [0]}, require_stable=True)
+    now_ms, wall_ms = world.time
+    world.coordinator.end_transaction(
+        0,
+        producer_id=7,
+        producer_epoch=1,
+        commits=True,
+        coordinator_epoch=1,
+        has_own_epoch=True,
+        done=lambda error: None,
+        now_ms=now_ms,
+        wall_ms=wall_ms,
+    )
+    world.coordinator.high_watermark_advanced(0, before_marker, *world.time)
+    (partition,) = response.value.groups[0].topics[0].partitions
+    assert (partition.committed_offset, partition.error_code) == (-1, ErrorCode.UNSTABLE_OFFSET_COMMIT)
+
+
 def test_staged_offsets_survive_a_failover() -> None:
     world = World()
     commit(world, 10)

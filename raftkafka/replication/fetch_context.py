@@ -28,6 +28,7 @@ INITIAL_EPOCH = 0
 FINAL_EPOCH = -1
 EVICTION_AGE_MS = 120_000
 LAST_EPOCH = 2**31 - 1
+MAX_SESSION_ID = 2**31 - 1
 MAX_PARTITIONS = 200_000
 """The limit on partitions in all consumer sessions together. Each partition takes about half a kilobyte of memory."""
 MAX_PARTITIONS_PER_SESSION = 50_000
@@ -235,7 +236,7 @@ class FetchSessions:
         wants_session = request.session_epoch == INITIAL_EPOCH and request.partitions and version >= 7
         if wants_session and self._has_memory(request) and self._make_room(now_ms):
             while session_id == NO_SESSION or session_id in self._sessions:
-                session_id = self._rng.randrange(1, LAST_EPOCH)
+                session_id = self._rng.randrange(1, MAX_SESSION_ID)
         context = FetchContext(session_id, request, version=version)
         if session_id != NO_SESSION:
             self._sessions[session_id] = context

@@ -38,6 +38,7 @@ DIRECTORY = CONFIGS / "simulation"
 SUFFIX = ".toml"
 ALL_KINDS = "all"
 PROPERTIES = "properties"
+LIMITS = "limits"
 FORMAT = 1
 MIXED = "+mixed"
 """A suffix for profile names that adds clients of every kind."""
@@ -66,6 +67,8 @@ class Profile:
     """Whether the nodes use the product's default timeouts for sessions and elections instead of `cluster.LONG_TIMEOUTS`."""
     checks_timing: bool = False
     """Whether F1 to F5 apply. They assume that only the plan's faults disturb the nodes, so avoid heavy tails, scaling and `core_share`."""
+    checks_settling: bool = False
+    """Whether G1 to G3 apply. They assume that all safety rules are enabled, and that no election is unclean."""
     dynamic_quorum: bool = False
     """Whether the initial voters are formatted with --initial-controllers (KIP-853) instead of being listed in controller.quorum.voters."""
     waits_for_brokers: bool = False
@@ -77,6 +80,8 @@ class Profile:
     """The data to preload before the clients start."""
     workload: WorkloadSettings = attrs.field(factory=WorkloadSettings)
     properties: Mapping[str, str] = attrs.field(factory=dict)
+    limits: Mapping[str, int] = attrs.field(factory=dict)
+    """Replaces internal limits of the broker, by the names in `limits.SMALL_LIMITS`."""
     choices: Mapping[str, tuple[Any, ...]] = attrs.field(factory=dict)
     """Maps setting paths, such as `workload.partitions` or `properties.replica.lag.time.max.ms`, to the values that a seed picks from."""
     liveness_ms: int = 60_000
@@ -180,6 +185,8 @@ def _with(part: Any, path: str, value: Any) -> Any:
     name, _, rest = path.partition(".")
     if name == PROPERTIES and rest:
         return attrs.evolve(part, properties={**part.properties, rest: _typed(value, str, path)})
+    if name == LIMITS and rest:
+        return attrs.evolve(part, limits={**part.limits, rest: _typed(value, int, path)})
     if name not in _fields(part):
         raise ProfileError(f"there is no setting {path!r}; {_nearest(name, _fields(part))}")
     before = getattr(part, name)
@@ -200,6 +207,8 @@ def _value(before: Any, value: Any, of_type: Any, path: str) -> Any:
         return _read(before, _typed(value, dict, path), f"{path}.")
     if path == PROPERTIES:
         return {key: _typed(each, str, f"{path}.{key}") for key, each in _typed(value, dict, path).items()}
+    if path == LIMITS:
+        return {key: _typed(each, int, f"{path}.{key}") for key, each in _typed(value, dict, path).items()}
     if path == "choices":
         return {key: tuple(_typed(each, list, f"{path}.{key}")) for key, each in _typed(value, dict, path).items()}
     if isinstance(before, tuple):

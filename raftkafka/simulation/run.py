@@ -36,7 +36,9 @@ from raftkafka.simulation.invariants.balance import balance_converges
 from raftkafka.simulation.invariants.failure_detection_checker import FailureDetectionChecker
 from raftkafka.simulation.invariants.registry import silenced
 from raftkafka.simulation.invariants.restated import restated_by
+from raftkafka.simulation.invariants.settling_checker import SettlingChecker
 from raftkafka.simulation.invariants.shares import everything_is_read
+from raftkafka.simulation.limits import shrunk_limits
 from raftkafka.simulation.liveness import Liveness
 from raftkafka.simulation.log_restarts import LogRestarts
 from raftkafka.simulation.offset_checks import stale_offsets
@@ -171,6 +173,7 @@ class Run:
             self.world.reconfigure = Reconfiguration(self.world, cluster, self.clients)
             self._invariants = Invariants(self.world)
             self._invariants.listen(self.clients)
+        self._settling = SettlingChecker(self.world) if self.is_cluster and profile.checks_settling else None
         self._detection: FailureDetectionChecker | None = None
         if self.is_cluster and profile.checks_timing:
             timeout_ms = cluster.configs[1].broker_session_timeout_ms
@@ -184,6 +187,7 @@ class Run:
             silenced({*restated_by((*self.broken_rules, *later_rules)), *self._ignored_invariants}),
             deterministic_codecs(),
             rare_collections(),
+            shrunk_limits(self.profile.limits),
         ):
             try:
                 return self._run()
@@ -330,6 +334,8 @@ class Run:
             self._wait(lambda: not pending_directory_moves(self.world), "the log directory moves did not finish")
         if clients.quota_admin is not None:
             self._finish(clients.quota_admin.check(), liveness_ms, "the quotas could not be read")
+        if self._settling is not None:
+            self._settling.require_convergence(liveness_ms)
         return [Violation(text, invariant="batches") for text in violations_of(clients.recording.sent, reader.logs)]
 
     def _check_history(self) -> list[Violation]:

@@ -2,7 +2,8 @@
 
 An overridden setting is removed from `Profile.choices`, so the seed no longer picks it.
 
-A node property is addressed by its key, as in `properties.broker.session.timeout.ms`.
+A node property is addressed by its key, as in `properties.broker.session.timeout.ms`, and a limit by its name, as in
+`limits.LOGS_PER_STEP`.
 
 Invariant: `with_settings(before, changed_settings(before, after)) == after` if the two differ only in numbers, booleans and properties.
 """
@@ -14,7 +15,7 @@ from typing import Any
 
 import attrs
 
-from raftkafka.simulation.profiles import PROPERTIES, Profile
+from raftkafka.simulation.profiles import LIMITS, PROPERTIES, Profile
 
 Value = int | float | str
 """A number, a boolean, or the text of a property."""
@@ -38,6 +39,10 @@ def with_settings(profile: Profile, changes: Mapping[str, Value]) -> Profile:
         part, _, key = path.partition(".")
         if part == PROPERTIES and key:
             profile = attrs.evolve(profile, properties={**profile.properties, key: str(value)})
+        elif part == LIMITS and key:
+            if type(value) is not int or value < 0:
+                raise UnknownSetting(f"{path} must be a whole number that is not negative")
+            profile = attrs.evolve(profile, limits={**profile.limits, key: value})
         else:
             profile = _changed(profile, path.split("."), _number_like(setting(profile, path), value, path))
         if path in profile.choices:
@@ -78,8 +83,8 @@ def _values(part: Any, prefix: str) -> dict[str, Value]:
         value = getattr(part, field.name)
         if attrs.has(type(value)):
             found.update(_values(value, f"{prefix}{field.name}."))
-        elif field.name == PROPERTIES and not prefix:
-            found.update({f"{PROPERTIES}.{key}": text for key, text in value.items()})
+        elif field.name in (PROPERTIES, LIMITS) and not prefix:
+            found.update({f"{field.name}.{key}": each for key, each in value.items()})
         elif type(value) in (int, float, bool):
             found[prefix + field.name] = value
     return found

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import nullcontext
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -150,6 +151,10 @@ CASES: dict[str, tuple[Call, Call]] = {
     **RESPONSE_CASES,
     **SHARE_CASES,
     **FAILURE_DETECTION_CASES,
+    **{
+        each: (partial(INVARIANTS[each].check, "t-0", {"value": 1}, {"value": 1}), partial(INVARIANTS[each].check, "t-0", {}, {"value": 1}))
+        for each in ("G1", "G2", "G3")
+    },
     # id: (a valid call, a violating call)
     "D1": (lambda: replicas.leader_completeness(replica(), partition()), lambda: replicas.leader_completeness(short, partition())),
     "D2": (

@@ -7,7 +7,17 @@ Read in this order:
 - `observer.py` and the `*_checker.py` modules detect state changes and call the invariants.
 """
 
-from raftkafka.simulation.invariants import compaction, failure_detection, groups, metadata, raft, replicas, responses, transactions
+from raftkafka.simulation.invariants import (
+    compaction,
+    failure_detection,
+    groups,
+    metadata,
+    raft,
+    replicas,
+    responses,
+    settling,
+    transactions,
+)
 from raftkafka.simulation.invariants.observer import Invariants
 from raftkafka.simulation.invariants.registry import INVARIANTS, Breach, Invariant, invariant
 
@@ -24,5 +34,6 @@ __all__ = [
     "raft",
     "replicas",
     "responses",
+    "settling",
     "transactions",
 ]

@@ -39,10 +39,12 @@ EXCLUSIONS = (
         "A hanging transaction needs leaders that do not verify transactions, and a very short maximum timeout. Without verification, "
         "Apache Kafka too appends a late batch of the original protocol to the next transaction.",
     ),
+    Exclusion(("wide-replication",), ("two-replicas",), "Both conditions set the replication factor."),
     Exclusion(
-        ("short-retention",),
+        ("short-retention", "small-configs", "config-changes"),
         ("unusual-batches",),
-        "Unusual batches have timestamps far in the past or the future, so retention deletes them at once or never.",
+        "Unusual batches have timestamps far in the past or the future, so a retention check deletes them and expires their producers "
+        "at once or never.",
     ),
 )
 
@@ -55,9 +57,15 @@ class Overload:
     reason: str
 
 
+_FREQUENT_ROLLS = ("small-segments", "short-retention", "compacted-table", "changelog", "compacted-internal-topics", "config-changes")
+
 OVERLOADS = (
     Overload(
-        (("slow-disks",), ("frequent-fsyncs", "quotas"), ("small-segments", "short-retention", "compacted-table", "changelog")),
+        (
+            ("slow-disks",),
+            ("frequent-fsyncs", "quotas"),
+            _FREQUENT_ROLLS,
+        ),
         "Every log rolls several times a second, which needs more fsyncs than the disk can do, and flush.messages makes each "
         "acknowledgement wait for them. Apache Kafka too syncs every unflushed segment and its indexes before such an append returns.",
     ),

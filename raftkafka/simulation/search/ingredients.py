@@ -6,6 +6,9 @@ from collections.abc import Mapping
 
 import attrs
 
+from raftkafka.metadata.config_defs import BROKER_DEFS
+from raftkafka.simulation.limits import SMALL_LIMITS, UNCHANGED
+
 Choices = Mapping[str, tuple[bool | int | float | str, ...]]
 """Maps the path of a profile setting to the values that a seed picks from."""
 
@@ -42,6 +45,34 @@ _SCALING: Choices = {
     # A scaling step needs the node that it concerns, so it cannot finish while only a majority of the nodes runs.
     "core_share": (0.0,),
 }
+
+SMALL_CONFIGS: Mapping[str, tuple[int, ...]] = {
+    # Periodic tasks whose default interval is longer than a run.
+    "log.flush.offset.checkpoint.interval.ms": (300,),
+    "log.flush.start.offset.checkpoint.interval.ms": (300,),
+    "log.retention.check.interval.ms": (300,),
+    "metadata.log.max.snapshot.interval.ms": (300, 1_500),
+    "offsets.retention.check.interval.ms": (300,),
+    "replica.high.watermark.checkpoint.interval.ms": (300,),
+    "transaction.remove.expired.transaction.cleanup.interval.ms": (200,),
+    "controller.quota.window.num": (2,),
+    "quota.window.num": (2,),
+    # Timeouts that are longer than a run.
+    "replica.socket.timeout.ms": (3_000,),
+    "request.timeout.ms": (3_000,),
+    # Buffers and caches that a small cluster never fills.
+    "fetch.max.bytes": (1_024,),
+    "group.share.partition.max.record.locks": (100,),
+    "max.incremental.fetch.session.cache.slots": (0, 2, 3),
+    "replica.fetch.response.max.bytes": (500,),
+}
+"""Small values of broker configs with which a correct broker keeps all its guarantees. Each seed picks some of the configs."""
+
+
+def _small_or_default(values: Mapping[str, tuple[int, ...]]) -> Choices:
+    """Returns choices that give each broker config one of its small values in half of the runs, and its default in the others."""
+    return {f"properties.{key}": (*map(str, small), *[BROKER_DEFS[key].default or ""] * len(small)) for key, small in values.items()}
+
 
 WORKLOADS: Mapping[str, Ingredient] = {
     # Every run has producers, which are idempotent and behave like the Java client unless one of the next three rows applies.
@@ -80,6 +111,9 @@ WORKLOADS: Mapping[str, Ingredient] = {
     "reassignments": Ingredient({"workload.reassign_interval_ms": (60, 500)}),
     "directory-moves": Ingredient({"workload.move_log_interval_ms": (100, 500), "properties.log.dirs": ("data,data-2",)}, weight=0.7),
     "scaling": Ingredient({**_SCALING, "workload.death_share": (0.0, 0.4)}, weight=0.5),
+    "config-changes": Ingredient(
+        {"workload.config_interval_ms": (150, 400), "properties.log.retention.check.interval.ms": ("500",)}, weight=1.5
+    ),
     "quotas": Ingredient({"workload.limit_interval_ms": (300,)}, weight=0.5),
     "acls": Ingredient(
         {
@@ -93,6 +127,25 @@ WORKLOADS: Mapping[str, Ingredient] = {
 
 CONDITIONS: Mapping[str, Ingredient] = {
     "five-nodes": Ingredient({"node_count": (5,)}, weight=0.7),
+    "wide-replication": Ingredient({"node_count": (5,), "workload.replication_factor": (4, 5)}, weight=0.2),
+    "many-partitions": Ingredient(
+        {
+            "workload.topics": (2, 3),
+            "properties.offsets.topic.num.partitions": ("2", "4"),
+            "properties.transaction.state.log.num.partitions": ("1", "4"),
+        },
+        weight=0.8,
+    ),
+    "many-producers": Ingredient({"workload.producers": (5,)}, weight=0.4),
+    "small-limits": Ingredient({f"limits.{name}": (*small, *[UNCHANGED] * len(small)) for name, small in SMALL_LIMITS.items()}, weight=2),
+    "small-configs": Ingredient(_small_or_default(SMALL_CONFIGS), weight=1.5),
+    "expiring-transactional-ids": Ingredient(
+        {
+            "properties.transactional.id.expiration.ms": ("100", "1000"),
+            "properties.transaction.remove.expired.transaction.cleanup.interval.ms": ("100",),
+        }
+    ),
+    "compacted-internal-topics": Ingredient({**_CLEANER, "properties.log.roll.ms": ("300",)}, weight=0.7),
     "two-replicas": Ingredient({"workload.replication_factor": (2,)}),
     "dynamic-quorum": Ingredient({"dynamic_quorum": (True,), "properties.controller.quorum.auto.join.enable": ("true",)}),
     "long-timeouts": Ingredient({"default_timeouts": (False,)}),

@@ -26,6 +26,7 @@ from raftkafka.protocol.messages.incremental_alter_configs import (
 from raftkafka.simulation.client import GUEST, RequestLost, SimClient
 from raftkafka.simulation.preload import ARCHIVE, UNUSED_TOPIC_ID, PreloadSettings
 from raftkafka.simulation.workload.admin.acl_client import AclClient
+from raftkafka.simulation.workload.admin.config_admin import ConfigAdmin
 from raftkafka.simulation.workload.admin.deleter import Deleter
 from raftkafka.simulation.workload.admin.directory_mover import DirectoryMover
 from raftkafka.simulation.workload.admin.quota_admin import QuotaAdmin
@@ -98,6 +99,7 @@ class Clients:
         self.reassigner: Reassigner | None = None
         self.mover: DirectoryMover | None = None
         self.quota_admin: QuotaAdmin | None = None
+        self.config_admin: ConfigAdmin | None = None
         self.acl_client: AclClient | None = None
         self.upgrader: Upgrader | None = None
         self.scaler: Scaler | None = None
@@ -209,6 +211,9 @@ class Clients:
             client = self._world.add_client()
             self.quota_admin = QuotaAdmin(client=client, recording=self.recording, interval_ms=self.settings.limit_interval_ms)
             heap.spawn(self.quota_admin.run())
+        if self.settings.config_interval_ms:
+            self.config_admin = self._make_config_admin()
+            heap.spawn(self.config_admin.run())
         if self.settings.upgrade_interval_ms:
             client = self._world.add_client()
             self.upgrader = Upgrader(client=client, recording=self.recording, interval_ms=self.settings.upgrade_interval_ms)
@@ -285,6 +290,8 @@ class Clients:
             self.skew.hold()
         if self.quota_admin is not None:
             self.quota_admin.running = False
+        if self.config_admin is not None:
+            self.config_admin.running = False
         if self.reassigner is not None:
             self.reassigner.running = False
         if self.scaler is not None:
@@ -456,6 +463,17 @@ class Clients:
             topics=self.topics,
             protocol=self._protocol,
             instance_id=f"instance-{number}" if is_static else None,
+        )
+
+    def _make_config_admin(self) -> ConfigAdmin:
+        return ConfigAdmin(
+            world=self._world,
+            recording=self.recording,
+            settings=self.settings,
+            topics=self.topics,
+            table_topics=[name for name, kind in ((TABLE_TOPIC, self.table), (CHANGELOG_TOPIC, self.changelog)) if kind is not None],
+            other_topics=self.ledger.topics if self.ledger is not None else (),
+            group=GROUP,
         )
 
     def _make_reassigner(self) -> Reassigner:

@@ -217,6 +217,8 @@ class DeadClients:
 
         async def is_present() -> bool:
             response = await link.call(ApiKey.DESCRIBE_TRANSACTIONS, DescribeTransactionsRequest(transactional_ids=[name]))
+            if response.transaction_states[0].error_code == ErrorCode.TRANSACTIONAL_ID_NOT_FOUND:
+                return False  # The transaction was aborted, and its id has expired.
             described = _accepted(response.transaction_states[0])
             if described.transaction_state != "Ongoing":
                 return False

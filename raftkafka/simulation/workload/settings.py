@@ -158,6 +158,8 @@ class WorkloadSettings:
     """The fraction of removed hosts that first fail permanently and lose their disk."""
     limit_interval_ms: int = 0
     """The mean interval between changes to quotas and dynamic broker configs. 0 disables them."""
+    config_interval_ms: int = 0
+    """The mean interval between changes to the dynamic configs of topics, brokers and groups (`config_admin`). 0 disables them."""
     upgrade_interval_ms: int = 0
     """The mean interval between changes to `transaction.version`. 0 disables them."""
     guest_interval_ms: int = 0

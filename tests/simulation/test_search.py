@@ -84,9 +84,9 @@ def test_no_swarm_overloads_a_slow_disk() -> None:
 
 
 def test_new_row_joins_the_search_without_a_profile(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(ingredients.INGREDIENTS, "many-topics", Ingredient({"workload.topics": (4,)}))
+    monkeypatch.setitem(ingredients.INGREDIENTS, "fewer-in-flight", Ingredient({"workload.max_in_flight": (4,)}))
     profile = load_profile(SEARCH)
-    assert {profile.drawn(seed).workload.topics for seed in range(50)} == {1, 4}
+    assert {profile.drawn(seed).workload.max_in_flight for seed in range(50)} == {4, 5}
 
 
 @pytest.mark.slow

@@ -69,11 +69,11 @@ class LoadChecker:
         if mirror.damaged is not None or mirror.has_holes:
             return
         entries, _ = decode_batches(mirror.bytes_between(0, mirror.end_offset))
-        replayed = _replay(type(state)(), entries)
-        coordinators.loaded_state_matches_log(str(partition), self._components.services.node_id, _contents(state), _contents(replayed))
+        replayed = replay(type(state)(), entries)
+        coordinators.loaded_state_matches_log(str(partition), self._components.services.node_id, contents_of(state), contents_of(replayed))
 
 
-def _replay(state: State, entries: Iterable[LogEntry]) -> State:
+def replay(state: State, entries: Iterable[LogEntry]) -> State:
     """Applies one record at a time, as an active coordinator does. Loading uses a different code path."""
     for entry in entries:
         if isinstance(state, GroupState):
@@ -84,7 +84,7 @@ def _replay(state: State, entries: Iterable[LogEntry]) -> State:
     return state
 
 
-def _contents(state: State) -> Mapping[Any, object]:
+def contents_of(state: State) -> Mapping[Any, object]:
     """Returns everything that the state holds, by a key that a violation can name."""
     if isinstance(state, ShareStates):
         return state.states

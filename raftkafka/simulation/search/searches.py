@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping
 import attrs
 
 from raftkafka.base.rules import Rules
+from raftkafka.simulation.components import controller_search, group_search, log_search, transaction_search
 
 CLUSTER = "cluster"
 """The name of the search of whole clusters, which runs the profile `search`."""
@@ -29,4 +30,9 @@ class Search:
     """How many seeds a worker process runs at a time. They should take about a second together."""
 
 
-SEARCHES: Mapping[str, Search] = {}
+SEARCHES: Mapping[str, Search] = {
+    "log": Search(run=log_search.run_seed, weight=10, seeds_per_job=20),
+    "controller": Search(run=controller_search.run_seed, weight=6, seeds_per_job=15),
+    "groups": Search(run=group_search.run_seed, weight=7, seeds_per_job=20),
+    "transactions": Search(run=transaction_search.run_seed, weight=3, seeds_per_job=30),
+}

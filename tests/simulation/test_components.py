@@ -1,0 +1,83 @@
+"""The searches of single components pass on the broker as it is, and each fails soon when a bug is put into its component."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from raftkafka.base.rules import NO_RULES, Rule, Rules
+from raftkafka.group.classic_group import ClassicGroup
+from raftkafka.simulation.search.searches import SEARCHES
+from raftkafka.simulation.world import Violation
+from raftkafka.storage.producers import ProducerStates
+from raftkafka.transaction.markers import MarkerQueue
+
+pytestmark = pytest.mark.slow
+
+COMPONENTS = ("log", "controller", "groups", "transactions")
+
+
+def first_failure(name: str, disabled_rules: Rules = NO_RULES, *, seeds: int = 150) -> Violation | None:
+    for seed in range(seeds):
+        try:
+            SEARCHES[name].run(seed, disabled_rules)
+        except Violation as violation:
+            return violation
+    return None
+
+
+@pytest.mark.essential
+@pytest.mark.parametrize("name", COMPONENTS)
+def test_component_agrees_with_its_model(name: str) -> None:
+    assert first_failure(name, seeds=15) is None
+
+
+@pytest.mark.parametrize(
+    ("name", "rule"),
+    [
+        ("log", Rule.REPLICATE_PRODUCER_STATE),
+        ("log", Rule.KEEP_TOMBSTONES),
+        ("log", Rule.CLEAN_BELOW_HIGH_WATERMARK),
+        ("controller", Rule.REQUIRE_BROKER_EPOCH),
+        ("controller", Rule.EXCLUDE_UNCLEAN_FROM_ELR),
+        ("controller", Rule.RESPOND_AFTER_COMMIT),
+        ("groups", Rule.WAIT_FOR_REVOCATION),
+        ("groups", Rule.OFFSETS_WITH_TRANSACTION),
+        ("groups", Rule.FENCE_STALE_GENERATIONS),
+        ("transactions", Rule.DECIDE_BEFORE_MARKERS),
+        ("transactions", Rule.REJECT_STALE_END_TXN),
+        ("transactions", Rule.FENCE_OLDER_EPOCH),
+    ],
+    ids=lambda each: getattr(each, "value", each),
+)
+def test_search_finds_a_disabled_safety_rule(name: str, rule: Rule) -> None:
+    assert first_failure(name, frozenset({rule})) is not None
+
+
+def test_log_search_finds_producers_that_never_expire(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(ProducerStates, "expire", lambda *arguments: 0)
+    failure = first_failure("log")
+    assert failure is not None and failure.invariant == "producer-expiry"
+
+
+def test_group_search_finds_offsets_that_expire_while_the_group_reads(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(ClassicGroup, "unused_since_ms", lambda group, topic, committed_ms: committed_ms)
+    failure = first_failure("groups")
+    assert failure is not None and failure.invariant.startswith("offset-")
+
+
+def test_transaction_search_finds_markers_that_are_not_retried(monkeypatch: pytest.MonkeyPatch) -> None:
+    def give_up(queue: MarkerQueue, completion: Any, partition: Any) -> None:
+        del completion.remaining[partition]
+
+    monkeypatch.setattr(MarkerQueue, "_try_later", give_up)
+    failure = first_failure("transactions")
+    assert failure is not None and "no marker" in failure.text
+
+
+def test_failure_repeats_with_its_seed_and_lists_the_last_operations() -> None:
+    first, second = (first_failure("controller", frozenset({Rule.EXCLUDE_UNCLEAN_FROM_ELR})) for _ in range(2))
+    assert first is not None and second is not None
+    assert (first.text, first.__notes__) == (second.text, second.__notes__)
+    assert "registers after an unclean shutdown" in first.__notes__[0]

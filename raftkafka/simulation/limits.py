@@ -64,6 +64,7 @@ SMALL_LIMITS: Mapping[str, tuple[int, ...]] = {
     "MAX_INLINE_REPLAY_BYTES": (1, 100),
     "MAX_PENDING_WRITES": (1,),
     "MAX_PREFERRED_ELECTIONS": _FEW,
+    "MAX_REPAIRS": (1,),
     "MAX_REPLICAS_PER_REQUEST": _FEW,
     "MAX_REPORTED": _FEW,
     "MAX_ROLES_AT_ONCE": (1, 2),
@@ -81,6 +82,7 @@ SMALL_LIMITS: Mapping[str, tuple[int, ...]] = {
     "INDEX_WRITTEN_BYTES": _SOME_BYTES,
     "LOAD_CHUNK_BYTES": _SOME_BYTES,
     "MAX_BATCH_BYTES": _SOME_BYTES,
+    "MAX_PATCH_BYTES": _SOME_BYTES,
     "MIN_COLUMN_RECORDS": (2, 3),
     "READ_BYTES": _SOME_BYTES,
     "READ_CHUNK_BYTES": _SOME_BYTES,
@@ -108,6 +110,7 @@ SMALL_LIMITS: Mapping[str, tuple[int, ...]] = {
     "_LEAF_SIZE": (1, 2),
     # Timeouts that are longer than a run.
     "ACKNOWLEDGEMENT_TIMEOUT_MS": (1_000,),
+    "DISK_RETRY_MS": (500,),
     "NEW_MEMBER_JOIN_TIMEOUT_MS": (20_000,),
     "REPLY_TIMEOUT_MS": (5_500,),
     # Counters that wrap around or run out.
@@ -127,10 +130,11 @@ SHRUNK_SHARES = (0.0, 0.3, 0.8)
 """The fraction of the limits that `draw_limits` shrinks. Each call picks one."""
 
 
-def draw_limits(rng: random.Random) -> dict[str, int]:
-    """Returns small values for a random subset of the limits."""
-    share = rng.choice(SHRUNK_SHARES)
-    return {name: rng.choice(values) for name, values in SMALL_LIMITS.items() if rng.random() < share}
+def draw_limits(seed: str) -> dict[str, int]:
+    """Returns small values for a random subset of the limits. Adding a limit to the table does not change the values of the others."""
+    share = random.Random(f"{seed}/limits").choice(SHRUNK_SHARES)
+    rngs = {name: random.Random(f"{seed}/{name}") for name in (SMALL_LIMITS if share else ())}
+    return {name: rng.choice(SMALL_LIMITS[name]) for name, rng in rngs.items() if rng.random() < share}
 
 
 @contextmanager

@@ -27,7 +27,7 @@ class Walk:
 
     def __init__(self, name: str, seed: int) -> None:
         self.rng = random.Random(f"{seed}/{name}")
-        self.limits = draw_limits(self.rng)
+        self.limits = draw_limits(f"{seed}/{name}")
         self.lines: deque[str] = deque(maxlen=REPORTED_LINES)
         self._step = 0
 

@@ -150,7 +150,7 @@ class LogMirror:
             self._segment, self._position, self._last_position = segment, 0, -1
             if not segment.size_bytes:
                 continue
-            if segment is log.segments.active:
+            if segment is log.segments.active or self.has_holes or segment.holes:
                 self._read(segment, self._disk.peek(segment.log_path))
             else:
                 self._read_sealed(segment)

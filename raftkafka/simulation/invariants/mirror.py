@@ -10,8 +10,6 @@ from __future__ import annotations
 import struct
 from bisect import bisect_left
 from collections.abc import Iterator
-from itertools import groupby
-from operator import itemgetter
 from typing import NamedTuple
 
 from crc32c import crc32c
@@ -197,10 +195,10 @@ class LogMirror:
         if self._last_position >= 0:
             self._last_header = data[self._last_position : self._last_position + HEADER_SIZE]
 
-    def producers(self) -> dict[int, Producer]:
+    def producers(self, log: PartitionLog) -> dict[int, Producer]:
         """Returns the latest batch of each producer, derived only from the log."""
         found: dict[int, Producer] = {}
-        for fields in self._headers():
+        for fields in self._headers(log):
             base_offset, attributes, delta, producer_id, epoch, sequence = fields[0], fields[5], fields[6], *fields[9:12]
             if attributes & CONTROL_FLAG:
                 if producer_id in found and found[producer_id].epoch != epoch:
@@ -209,11 +207,14 @@ class LogMirror:
                 found[producer_id] = Producer(epoch, (sequence + delta) & 0x7FFFFFFF, base_offset + delta)
         return found
 
-    def _headers(self) -> Iterator[tuple[int, ...]]:
-        for path, places in groupby(self._places, key=itemgetter(0)):
-            data = self._disk.peek(path)
-            for _, position, _ in places:
-                yield HEADER.unpack_from(data, position)
+    def _headers(self, log: PartitionLog) -> Iterator[tuple[int, ...]]:
+        for segment in log.segments:
+            data, position = self._disk.peek(segment.log_path), 0
+            hole_ends = {hole.position: hole.end_position for hole in segment.holes}
+            while (position := hole_ends.get(position, position)) + HEADER_SIZE <= segment.size_bytes:
+                fields = HEADER.unpack_from(data, position)
+                yield fields
+                position += fields[1] + LENGTH_OVERHEAD
 
 
 def _header(data: bytearray, position: int) -> tuple[Batch, int, bool]:

@@ -266,7 +266,7 @@ class ReplicaChecker:
             for entry in log.producers.entries
             if entry.batches
         }
-        replicas.producers_follow_from_the_log(view, mirror.producers(), known)
+        replicas.producers_follow_from_the_log(view, mirror.producers(log), known)
 
     def _high_watermark_moved(self, before: ReplicaView | None, view: ReplicaView, memory: PartitionMemory) -> None:
         if before is not None:

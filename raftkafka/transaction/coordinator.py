@@ -207,6 +207,7 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
             if error is not None:
                 request.reject(error)
             elif decision.fences:
+                request.new_producer_id = None  # The abort may have used it.
                 again(later)
             else:
                 request.done(decision)

@@ -264,6 +264,22 @@ def test_transaction_keeps_its_outcome_when_the_segment_of_its_marker_is_removed
         stop(world, "stopped")
 
 
+def test_transaction_that_spans_a_missing_segment_stays_committed_although_an_index_is_lost() -> None:
+    world = LogWorld(ONE_SEGMENT)
+    write_transaction(world, b"first", None, sequence=0)
+    world.log.roll()
+    world.append(b"unrelated")
+    world.log.roll()
+    world.end_transaction(ControlType.COMMIT, producer_id=7)
+    write_transaction(world, b"second", ControlType.ABORT, sequence=1)
+    stop(world, "stopped")
+    for path in (f"{DIRECTORY}/{2:020}.log", f"data/{BOUNDS_FILE}"):
+        world.disk.remove_externally(path)
+    world.restart()
+    world.give_up_holes()
+    assert read_committed(world) == [b"first"]
+
+
 @pytest.mark.parametrize("damage", ["remove", "flip"])
 def test_damaged_transaction_index_is_rebuilt(damage: str) -> None:
     world = LogWorld(ONE_SEGMENT)

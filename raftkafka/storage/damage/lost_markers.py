@@ -49,17 +49,16 @@ def lost_markers(hole: Hole, before: ProducerStates, after: ProducerStates | Non
                 markers.append(_marker(producer, own_abort.last_offset, ControlType.ABORT))
             continue
         # If the true marker comes after the hole, an earlier one with the same outcome changes nothing.
-        has_ended = producer.producer_id in hole.marker_producer_ids or bool(later_aborts) or _is_closed(producer, after)
+        has_ended_since = bool(later_aborts) if after is None else _is_closed(producer, after)
+        has_ended = has_ended_since or producer.producer_id in hole.marker_producer_ids
         offset = next(free_offsets, None) if has_ended and hole.may_have_markers else None
         if offset is not None:
             markers.append(_marker(producer, offset, ControlType.COMMIT if aborts.is_complete else ControlType.ABORT))
     return tuple(sorted(markers))
 
 
-def _is_closed(producer: ProducerEntry, after: ProducerStates | None) -> bool:
+def _is_closed(producer: ProducerEntry, after: ProducerStates) -> bool:
     """Returns whether a later state shows that the producer's open transaction has ended."""
-    if after is None:
-        return False
     later = after.get(producer.producer_id)
     return later is None or not later.has_open_transaction or later.transaction_first_offset > producer.transaction_first_offset
 

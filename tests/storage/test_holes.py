@@ -143,6 +143,18 @@ def test_mark_of_release_0_5_0_does_not_outlive_the_damage(state: int) -> None:
     assert (world.log.offline_reason, world.log.damage, world.values()) == (None, None, VALUES)
 
 
+@pytest.mark.parametrize("is_committed", [False, True])
+def test_hole_costs_the_replica_its_eligibility_only_if_it_may_be_uncommitted(is_committed: bool) -> None:
+    world = filled(ONE_SEGMENT)
+    world.manager.checkpoint({KEY: 29 if is_committed else 28})
+    world.process_pending()
+    path, position = place_of(world, 28)
+    stop(world, "killed")
+    world.disk.flip_bit(path, position + HEADER_SIZE)
+    world.restart()
+    assert world.manager.lost == (not is_committed)
+
+
 def test_log_that_ends_later_than_recorded_is_served() -> None:
     world = filled()
     path = world.log.segments.active.log_path

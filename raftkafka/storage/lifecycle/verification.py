@@ -2,7 +2,8 @@
 
 Neither a clean shutdown marker nor an unchanged boot id proves that a log is complete, because files can be removed or damaged at any time.
 A log that may end earlier than it did is *incomplete*. It must not lead, because its followers would truncate their logs to its end. A hole
-before the end (`damage/`) makes no follower truncate, so it does not make a log incomplete.
+before the end (`damage/`) makes no follower truncate, so it does not make a log incomplete, unless its records may be uncommitted: another
+leader would drop them together with all later ones, whereas this replica would commit the later ones without them.
 
 | previous process | a log must reach |
 | --- | --- |
@@ -195,6 +196,11 @@ class LogVerification:
         if expected.knows_start and log.log_end_offset < expected.bounds.end_offset:
             log.expected_end_offset = expected.bounds.end_offset
             return f"the log ends at offset {log.log_end_offset} instead of {log.expected_end_offset}"
+        high_watermark = directory.high_watermarks.get(TopicPartition(log.topic, log.partition), 0)
+        for hole in () if log.damage is None else log.damage.holes:
+            is_missing_start = hole.start_offset <= log.log_start_offset and hole.position == hole.end_position
+            if hole.end_offset > high_watermark and not is_missing_start:
+                return f"the log cannot read the offsets {hole}, which may be uncommitted"
         if any(state in _INCOMPLETE_STATES for state in self._previous_states(log.key)):
             return "an earlier process could not prove the log complete"
         if expected.knows_end or self.is_live_copy:

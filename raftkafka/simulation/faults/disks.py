@@ -12,9 +12,10 @@ from raftkafka.base.errors import CorruptRecord, DiskError
 from raftkafka.base.texts import phrase
 from raftkafka.raft.checkpoint import CHECKPOINT_FILE
 from raftkafka.simulation.cluster import LOG_DIR
-from raftkafka.simulation.cluster_queries import can_lose_disk, can_lose_records, running_nodes
+from raftkafka.simulation.cluster_queries import can_lose_disk, can_lose_records
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.events import US_PER_MS
+from raftkafka.simulation.faults.replica_damage import record_damaged_segment
 from raftkafka.simulation.faults.values import ACTIONS, Fault, Undo, skipped
 from raftkafka.simulation.machine import RESTART_AFTER_MS
 from raftkafka.simulation.world import World
@@ -27,8 +28,6 @@ EPOCH_BYTES = range(12, 16)
 KEPT_BY_WIPE = ("__cluster_metadata-0", CHECKPOINT_FILE, "meta.properties")
 REPLACE_ONE_IN = 4
 """One in this many failed directories is replaced by an empty one."""
-REPAIR_AFTER_MS = 1_000
-"""The delay after a restart before the simulated operator notices a corrupt log."""
 
 
 @ACTIONS.register("slow-disk")
@@ -178,13 +177,8 @@ def flip_bit(world: World, fault: Fault) -> Undo:
         position = _detectable_position(machine.disk.read_file(path), rng.randrange(start, end))
         machine.disk.flip_bit(path, position, rng.randrange(8))
         world.trace.line(fault.node, f"a bit of {path} flips at {position}")
-        machine.record_data_loss()
-
-    def undo() -> None:
-        machine.start()
-        world.heap.after(REPAIR_AFTER_MS * US_PER_MS, lambda: _repair(world, fault.node))
-
-    return undo
+        record_damaged_segment(world, fault.node, path)
+    return machine.start
 
 
 def _detectable_position(log: bytes, position: int) -> int:
@@ -208,26 +202,6 @@ def _scanned_range(disk: SimDisk, path: str) -> tuple[int, int]:
     if landmark is None or base_offset > landmark.base_offset:
         return start, end
     return max(start, landmark.position if base_offset == landmark.base_offset else end), end
-
-
-def _repair(world: World, name: str) -> None:
-    """Deletes corrupt logs and restarts the node, as an operator would. Recovery never silently truncates a log that is corrupt in the
-    middle.
-    """
-    machine = world.machines[name]
-    node = dict(running_nodes(world)).get(name)
-    if node is None or machine.process is None or machine.process.stopping:
-        # Offline logs are not visible on a node that is down or shutting down, so check again later.
-        world.heap.after(REPAIR_AFTER_MS * US_PER_MS, lambda: _repair(world, name))
-        return
-    damaged = [log.directory for log in node.components.logs if log.offline_reason is not None]
-    if damaged:
-        world.trace.line(name, f"is repaired: {', '.join(damaged)} is emptied")
-        machine.kill()
-        for directory in damaged:
-            machine.disk.delete(directory)
-        machine.record_data_loss()
-        machine.start()
 
 
 def _must_skip(world: World, fault: Fault) -> bool:

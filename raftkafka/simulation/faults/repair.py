@@ -17,6 +17,7 @@ from raftkafka.simulation.cluster_queries import has_registered, machine_of, new
 from raftkafka.simulation.damage import Damage, Replica
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.world import World
+from raftkafka.storage.damage.holes import Availability
 from raftkafka.storage.segment import LOG_SUFFIX
 
 POLL_INTERVAL_MS = 250
@@ -73,8 +74,8 @@ class Operator:
                 continue
             if self._damage.node_id not in partition.isr or is_offline(node, replica):
                 return False
-            if any(replica.key in other.components.logs.damaged for _, other in running_nodes(self._world)):
-                return False  # Every record is on an intact replica, so every hole must be filled.
+            if any(_awaits_records(other, replica) for _, other in running_nodes(self._world)):
+                return False
         return True
 
     def _has_corrupt_segment(self) -> bool:
@@ -120,6 +121,12 @@ class Operator:
             self.watch()
 
         finish_when_stopped()
+
+
+def _awaits_records(node: BrokerNode, replica: Replica) -> bool:
+    """Returns whether a log has holes that another replica may fill. Only an uncommitted record can be lost, as the history must show."""
+    log = node.components.logs.get(replica.key)
+    return log is not None and log.damage is not None and log.damage.availability is not Availability.LOST
 
 
 def is_offline(node: BrokerNode, replica: Replica) -> bool:

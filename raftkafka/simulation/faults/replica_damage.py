@@ -127,12 +127,25 @@ def _damage(world: World, fault: Fault, rng: random.Random) -> bool:
 
     operation = remove if victim.is_directory else damage_file
     world.trace.line(fault.node, f"is damaged while {_state_of(machine)}: {operation(machine.disk, victim.path, rng)}")
+    _watch(world, machine, victim)
+    return True
+
+
+def record_damaged_segment(world: World, name: str, path: str) -> None:
+    """Records that another fault has damaged this segment of a machine, and watches its replica until it has recovered."""
+    machine = world.machines[name]
+    replicas = tuple(replica for replica in _replicas_on(machine.disk) if path.startswith(f"{replica.directory}/"))
+    if replicas:
+        _watch(world, machine, _Victim(path=path, is_directory=False, replicas=replicas))
+
+
+def _watch(world: World, machine: Machine, victim: _Victim) -> None:
     if machine.process is not None:
         machine.process.has_damaged_files = True
-    damage = Damage(node_id=node_id_of(fault.node), path=victim.path, replicas=victim.replicas, at_us=world.now_us, process=machine.process)
-    world.damage.add(fault.node, damage)
+    node_id = node_id_of(machine.name)
+    damage = Damage(node_id=node_id, path=victim.path, replicas=victim.replicas, at_us=world.now_us, process=machine.process)
+    world.damage.add(machine.name, damage)
     Operator(world, damage).watch()
-    return True
 
 
 def _is_metadata_expendable(world: World, machine: Machine) -> bool:

@@ -62,7 +62,8 @@ class LogMirror:
         self.batches: list[Batch] = []
         self.damaged: Batch | None = None
         self.has_holes = False
-        """Whether the log was damaged at the last update. `batches` then omits its holes and their stand-ins."""
+        """Whether the log may have had holes at the last update. `batches` omits them and their stand-ins."""
+        self._was_damaged = False
         self._disk = disk
         self._bases: list[int] = []
         self._places: list[tuple[str, int, int]] = []
@@ -77,13 +78,9 @@ class LogMirror:
     def update(self, log: PartitionLog) -> int:
         """Reads new batches. Returns the index of the first new batch, or 0 if batches that were already read have changed."""
         active = log.segments.active
-        may_have_new_files = log.config.compact or self.has_holes or log.damage is not None
-        if (
-            active is not self._segment
-            or active.holes
-            or (may_have_new_files and log.segments.version != self._version)
-            or self.has_holes != (log.damage is not None)
-        ):
+        is_damaged = log.damage is not None
+        has_new_files = log.segments.version != self._version and (log.config.compact or is_damaged)
+        if active is not self._segment or active.holes or has_new_files or is_damaged != self._was_damaged:
             return self._reread(log)
         data = self._disk.peek(active.log_path)
         if not self._is_unchanged(active, data):
@@ -143,7 +140,8 @@ class LogMirror:
         before = self.batches
         self.batches, self._bases, self._places, self.damaged = [], [], [], None
         self._version = log.segments.version
-        self.has_holes = log.damage is not None
+        self._was_damaged = log.damage is not None
+        self.has_holes = self._was_damaged or any(segment.holes for segment in log.segments)
         for segment in log.segments:
             self._segment, self._position, self._last_position = segment, 0, -1
             if not segment.size_bytes:

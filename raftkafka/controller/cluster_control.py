@@ -31,7 +31,7 @@ from raftkafka.controller.decision import Decision
 from raftkafka.controller.directory_control import decide_failed_directories
 from raftkafka.controller.leader_changes import changes_with, changes_without, observe_changes
 from raftkafka.controller.sessions import BrokerSessions
-from raftkafka.controller.unclean_recovery import LogReports, decide_log_reports, observe_incomplete_logs
+from raftkafka.controller.unclean_recovery import LogReports, decide_log_reports, decide_raised_epochs, observe_incomplete_logs
 from raftkafka.metadata.brokers import BrokerRegistration
 from raftkafka.metadata.control_messages import BrokerHeartbeat, BrokerHeartbeatReply, RegisterBroker, RegisterBrokerReply
 from raftkafka.metadata.image import MetadataImage
@@ -144,9 +144,12 @@ def decide_heartbeat(
     if request.logs:
         recovery = decide_log_reports(image, request, logs, settings)
         after = image.apply(recovery.records, image.offset, image.epoch)[0] if recovery.records else image
+        raised = decide_raised_epochs(after, request)
+        after = after.apply(raised.records, image.offset, image.epoch)[0] if raised.records else after
         rest = decide_heartbeat(after, attrs.evolve(request, logs=()), sessions, logs, settings, now_ms)
         incomplete = observe_incomplete_logs(image, request) if broker.fenced and not rest.reply.is_fenced else []
-        return attrs.evolve(rest, records=[*recovery.records, *rest.records], observed=[*incomplete, *recovery.observed, *rest.observed])
+        records = [*recovery.records, *raised.records, *rest.records]
+        return attrs.evolve(rest, records=records, observed=[*incomplete, *recovery.observed, *raised.observed, *rest.observed])
     if request.offline_directories:
         failed = decide_failed_directories(image, broker, request.offline_directories, settings)
         if failed.records:

@@ -16,6 +16,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+import attrs
+
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.config.broker import BrokerSettings
@@ -25,7 +27,7 @@ from raftkafka.controller.leader_changes import active_brokers, may_lead, observ
 from raftkafka.controller.policy import TopicPolicy
 from raftkafka.metadata.control_messages import BrokerHeartbeat, LogReport
 from raftkafka.metadata.image import MetadataImage
-from raftkafka.metadata.records import PartitionChangeRecord
+from raftkafka.metadata.records import PartitionChangeRecord, PartitionRecord
 from raftkafka.metadata.topics import PartitionRegistration
 
 MAX_NAMED_PARTITIONS = 10
@@ -108,6 +110,21 @@ def decide_log_reports(image: MetadataImage, request: BrokerHeartbeat, reports: 
         if change is not None:
             changes.append(change)
     return Decision(records=changes, observed=[*events, *observe_changes(image, changes)])
+
+
+def decide_raised_epochs(image: MetadataImage, request: BrokerHeartbeat) -> Decision:
+    """Raises the leader epoch of each partition above those in the sender's log. Epochs would otherwise decrease along that log."""
+    records: dict[PartitionKey, PartitionRecord] = {}
+    events = []
+    for report in request.logs:
+        key = PartitionKey(report.topic_id, report.partition)
+        partition = image.partition(key)
+        if partition is not None and request.node_id in partition.replicas and partition.lags_behind_log(report.last_epoch):
+            raised = attrs.evolve(partition, leader_epoch=report.last_epoch + 1, partition_epoch=partition.partition_epoch + 1)
+            records[key] = raised.to_record(key)
+            name = f"{image.topics.by_id[key.topic_id].name}-{key.partition}"
+            events.append(observed("leader-epoch-raised", partition=name, leader_epoch=raised.leader_epoch, node=request.node_id))
+    return Decision(records=[*records.values()], observed=events)
 
 
 def best_logs(reports: Mapping[NodeId, LogReport]) -> list[NodeId]:

@@ -24,6 +24,7 @@ from raftkafka.metadata.records import (
     TopicRecord,
 )
 
+MAX_EPOCH_LAG = 65_535
 RECOVERED = 0
 RECOVERING = 1
 """The leader recovery state (KIP-704) is `RECOVERING` after an unclean election, until the leader reports that it has recovered."""
@@ -57,6 +58,13 @@ class PartitionRegistration:
     def awaits_log_comparison(self) -> bool:
         """Whether the next leader is the member of the last known ELR with the best log (`controller/unclean_recovery.py`)."""
         return len(self.last_known_elr) > 1 and not self.isr and not self.elr
+
+    def lags_behind_log(self, last_epoch: int) -> bool:
+        """Returns whether a log has a leader epoch that this partition has not reached, and that is too close to be corruption.
+
+        That happens if the metadata is restored from an older backup than the log, or if the log is restored into a new topic.
+        """
+        return self.leader_epoch < last_epoch <= self.leader_epoch + MAX_EPOCH_LAG
 
     def directory(self, node_id: NodeId) -> DirectoryId:
         """Returns the log directory of the replica on this broker, or `NO_DIRECTORY_ID` if it is unknown."""

@@ -68,8 +68,8 @@ def apply_fetched(replicas: Replicas, partition: Partition, result: FetchPartiti
 def become_follower(replicas: Replicas, partition: Partition) -> None:
     """Prepares a log for following. Normally it truncates nothing, because the first fetch finds any divergence.
 
-    There are two exceptions. A leader epoch that has not started yet is corruption (the batch checksum does not cover the epoch), so those
-    records are removed. A log without any epochs cannot be compared with the leader's, so only its committed records are kept.
+    There are two exceptions. A leader epoch far beyond the partition's is corruption (the batch checksum does not cover the epoch), so
+    those records are removed. A log without any epochs cannot be compared with the leader's, so only its committed records are kept.
     """
     log = partition.log
     if log.latest_epoch() > partition.leader_epoch:

@@ -270,7 +270,9 @@ class Transitions:
             return
         self._resign(partition)
         partition.leader_id = registration.leader
-        if registration.leader == NO_NODE or partition.log.is_corrupt:  # A fetch would tell the leader that this log has the records.
+        # A fetch would tell the leader that a corrupt log has the records. A log with a later epoch waits until the controller has raised
+        # the partition's, because the leader would make it start again.
+        if registration.leader == NO_NODE or partition.log.is_corrupt or registration.lags_behind_log(partition.log.latest_epoch()):
             self._fetchers.unassign(partition.key)
             return
         try:

@@ -54,7 +54,7 @@ def test_follower_truncates_only_records_with_a_corrupt_future_epoch() -> None:
     """
     world = World(nodes=2)
     world.seed(1, (1, "abcd"))
-    world.seed(2, (1, "abc"), (1025, "d"))
+    world.seed(2, (1, "abc"), (2**20 + 1, "d"))
     world.create_topic(1, 2, isr=(1,), epoch=9)
     assert world[2].partition().log.log_end_offset == 3
     world.advance(SETTLE_MS)

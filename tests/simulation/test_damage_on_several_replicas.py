@@ -166,3 +166,17 @@ def test_replica_that_release_0_5_0_left_offline_in_the_metadata_returns() -> No
     cluster.stop([1])
     cluster.start(1)
     assert_replicas_have(cluster, VALUES)
+
+
+@pytest.mark.parametrize("replicas", [(1,), NODES])
+def test_restored_log_with_later_leader_epochs_than_its_partition_is_served(replicas: tuple[int, ...]) -> None:
+    cluster = DamagedCluster(replicas, min_isr=1)
+    cluster.stop(NODES)
+    restored = build_batch([Record(0, 1_000, None, b"restored")], base_offset=len(VALUES), leader_epoch=50)
+    for node_id in replicas:
+        cluster.machine(node_id).disk.open(segment(2)).append([restored])
+    cluster.start(*NODES, run_ms=3_000)
+    cluster.produce(b"new")
+    assert cluster.partition.leader_epoch > 50
+    assert_replicas_have(cluster, [*VALUES, b"restored", b"new"])
+    assert not any("log-truncated partition=t-0" in line for line in cluster.lines)

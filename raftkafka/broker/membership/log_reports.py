@@ -12,6 +12,7 @@ from collections.abc import Container, Iterable
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey, TopicId
 from raftkafka.metadata.control_messages import LogReport
 from raftkafka.metadata.image import MetadataImage
+from raftkafka.metadata.topics import PartitionRegistration
 from raftkafka.replication.replica_manager import ReplicaManager
 from raftkafka.storage.log_manager import LogManager
 
@@ -26,13 +27,17 @@ class LogReporter:
         self._awaited: dict[PartitionKey, None] = {}
 
     def metadata_changed(self, image: MetadataImage, keys: Iterable[PartitionKey]) -> None:
-        """Notes which of these changed partitions wait for a comparison of their logs."""
+        """Notes which of these changed partitions wait for a comparison of their logs, or for a higher leader epoch."""
         for key in keys:
             partition = image.partition(key)
-            if partition is not None and partition.awaits_log_comparison and self._node_id in partition.replicas:
+            if partition is not None and self._node_id in partition.replicas and self._needs_report(key, partition):
                 self._awaited[key] = None
             else:
                 self._awaited.pop(key, None)
+
+    def _needs_report(self, key: PartitionKey, partition: PartitionRegistration) -> bool:
+        log = self._logs.get(key)
+        return partition.awaits_log_comparison or (log is not None and partition.lags_behind_log(log.latest_epoch()))
 
     def topics_deleted(self, topic_ids: Container[TopicId]) -> None:
         """Stops reporting the partitions of deleted topics."""

@@ -30,6 +30,7 @@ from raftkafka.controller.correlated_failures import decide_correlated_failure
 from raftkafka.controller.decision import Decision
 from raftkafka.controller.directory_control import decide_failed_directories
 from raftkafka.controller.leader_changes import changes_with, changes_without, observe_changes
+from raftkafka.controller.producer_ids import skip_producer_ids
 from raftkafka.controller.sessions import BrokerSessions
 from raftkafka.controller.unclean_recovery import LogReports, decide_log_reports, decide_raised_epochs, observe_incomplete_logs
 from raftkafka.metadata.brokers import BrokerRegistration
@@ -90,10 +91,12 @@ def decide_register(
     before = Decision()
     if old is not None and old.is_active and not unclean:
         image, before = decide_correlated_failure(image, request.node_id, sessions, settings, now_ms)
-    changes = changes_without(image, settings, request.node_id, unclean=unclean, is_copy=unclean and request.may_be_copy)
+    is_copy = unclean and request.may_be_copy
+    changes = changes_without(image, settings, request.node_id, unclean=unclean, is_copy=is_copy)
+    skipped = [skip_producer_ids(image)] if is_copy else []  # The metadata log may be a copy too.
     return Decision(
         reply=RegisterBrokerReply(),
-        records=[*before.records, *changes, _registration_record(request, broker_epoch=-1, fenced=True)],
+        records=[*before.records, *changes, *skipped, _registration_record(request, broker_epoch=-1, fenced=True)],
         observed=[
             *before.observed,
             observed("broker-registered", node=request.node_id, clean_restart=not unclean, rack=request.rack),

@@ -43,3 +43,10 @@ def test_last_leader_leads_at_once_after_a_power_failure(world: World) -> None:
     world.register(1)
     world.heartbeat(1)
     assert world.partition("t").leader == 1
+
+
+def test_producer_ids_that_a_restored_metadata_log_may_lack_are_skipped(world: World) -> None:
+    world.register(1)
+    assert world.image.next_producer_id == 0
+    world.register(1, is_copy=True)
+    assert world.image.next_producer_id > 1_000_000

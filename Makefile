@@ -107,6 +107,10 @@ partition: $(VENV)/.runtime ## create a network partition: A=1 B=2,3 | ONE_WAY=1
 heal: $(VENV)/.runtime ## undo network partitions and all injected faults | SKIP_TOPICS=1 (leave changed topics for later)
 	@$(CLUSTER) heal $(NAMED) $(call flag,SKIP_TOPICS,--skip-topics)
 
+.PHONY: recover-quorum
+recover-quorum: $(VENV)/.runtime ## restart a quorum that has lost metadata
+	@$(CLUSTER) recover-quorum $(NAMED)
+
 .PHONY: wipe
 wipe: $(VENV)/.runtime ## stop a node and delete its data: NODE=2 | KILL=1 (SIGKILL) FORCE=1 (even if data is lost)
 	$(NEED_NODE)@$(CLUSTER) wipe $(NAMED) $(call option,NODE,--node) $(call flag,KILL,--kill) $(call flag,FORCE,--force)

@@ -9,6 +9,7 @@ Read in this order:
 - `nodes`: the one class that starts, kills and stops the nodes of a cluster, and waits until they are ready.
 - `lock`, `repair` and `start_checks`: what a command does before it changes a cluster.
 - `metadata_damage` and `replica_damage`: the damage that a node has found in its metadata log and in its replicas.
+- `quorum_recovery`: the command that restarts a quorum which has lost metadata.
 - `snapshot`: the brokers, quorum and partitions as one node reports them. `waiting`: polling for a condition.
 - `state`: the one snapshot of the cluster's state that is derived from those reports, and the commands that make it healthy.
 - `commands`: the `raftkafka cluster` commands. `status`, `screen` and `topics_screen` format their output.

@@ -39,7 +39,7 @@ from raftkafka.cluster.layout import (
     save_layout,
 )
 from raftkafka.cluster.lock import cluster_lock, remove_empty_directory
-from raftkafka.cluster.metadata_damage import can_elect_leader, rejoining_report
+from raftkafka.cluster.metadata_damage import can_elect_leader, quorum_damage, rejoining_report
 from raftkafka.cluster.node_files import meta_of, write_node_files
 from raftkafka.cluster.nodes import KilledInShutdown, Nodes
 from raftkafka.cluster.ports import Reservation, free_range, node_ports
@@ -205,6 +205,8 @@ def start(*, name: str, node_id: int) -> None:
         running = f"node {node_id} is running{'' if state is ProcessState.STOPPED else ' already'} (pid {pid_of(node)})"
         is_ready = _wait_ready(layout, [node])
         rejoining = rejoining_report(layout)
+        if not is_ready and quorum_damage(layout).plan is not None:
+            raise ClusterError(f"{running}, but the controllers cannot elect a leader.\n{rejoining}")
         if is_ready:
             print(f"{running}, unfenced after {time.monotonic() - began:.1f} s")
         elif rejoining:

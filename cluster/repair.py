@@ -50,7 +50,7 @@ from raftkafka.cluster.layout import (
     save_layout,
 )
 from raftkafka.cluster.lock import cluster_lock
-from raftkafka.cluster.metadata_damage import damage_of, notices_missing_log
+from raftkafka.cluster.metadata_damage import has_noticed_damage, will_rejoin
 from raftkafka.cluster.node_files import (
     CONTROLLER_LISTENER,
     SERVERS_KEY,
@@ -150,7 +150,7 @@ def report_deleted_logs(node: NodeLayout) -> None:
 def report_deleted_metadata_log(node: NodeLayout) -> None:
     """Prints a notice if a controller is about to find out that its metadata log was deleted."""
     is_missing = node.is_controller and has_own_data_dir(node) and meta_of(node) is not None and not has_metadata_log(node)
-    if is_missing and notices_missing_log(node) and not damage_of(node):
+    if is_missing and not has_noticed_damage(node) and will_rejoin(node):
         _notice(
             f"the metadata log of node {node.node_id} was deleted. The node keeps its partitions and fetches that log again. "
             "It counts as a voter only after it has rejoined the quorum, which needs all other voters."

@@ -7,11 +7,9 @@ from collections.abc import Sequence
 from raftkafka.cluster.environment import development_environment
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout
-from raftkafka.cluster.metadata_damage import MANUAL_REPAIR, damage_of, notices_missing_log, voters_of
+from raftkafka.cluster.metadata_damage import has_no_metadata, quorum_damage, rejoining_explanation, voters_of, will_rejoin
 from raftkafka.cluster.node_files import (
-    has_metadata_log,
     has_own_data_dir,
-    has_static_voters,
     is_formatted_as_observer,
     meta_of,
     write_node_files,
@@ -34,14 +32,14 @@ def require_usable_files(layout: ClusterLayout, nodes: Sequence[NodeLayout]) -> 
         ) from None
     clean = f"delete the cluster with `{advise(layout.name, 'cluster-clean')}`"
     voters = voters_of(layout)
-    emptied = [node for node in voters if _has_no_metadata(node) and (layout.formed or _was_emptied(node))]
-    damaged = [node for node in voters if node in emptied or damage_of(node)]
-    if emptied and len(voters) - len(damaged) <= len(voters) // 2:
-        cause = "was deleted or is damaged" if any(map(damage_of, damaged)) else "was deleted"
-        copy = f"Copy the log of an intact voter (see {MANUAL_REPAIR}), restore" if len(damaged) < len(voters) else "Restore"
+    damage = quorum_damage(layout)
+    if damage.plan is not None:
+        raise ClusterError(rejoining_explanation(layout, damage))
+    emptied = [node for node in voters if has_no_metadata(node) and (layout.formed or _was_emptied(node))]
+    if emptied and not layout.formed and len(voters) - len(emptied) <= len(voters) // 2:
         raise ClusterError(
-            f"the metadata log of node {', '.join(str(node.node_id) for node in damaged)} {cause}, so the controllers cannot form a "
-            f"majority again. {copy} {emptied[0].data_dir} from a backup, or {clean}."
+            f"the metadata log of node {', '.join(str(node.node_id) for node in emptied)} was deleted, so the controllers cannot form a "
+            f"majority again. Restore {emptied[0].data_dir} from a backup, or {clean}."
         )
     for node in nodes:
         meta = meta_of(node)
@@ -49,7 +47,7 @@ def require_usable_files(layout: ClusterLayout, nodes: Sequence[NodeLayout]) -> 
             raise ClusterError(
                 f"{node.directory} holds the data of another cluster, whose id is {meta.cluster_id}. Move or delete that folder."
             )
-        if meta is not None and node in emptied and not is_formatted_as_observer(node) and not notices_missing_log(node):
+        if meta is not None and node in emptied and not is_formatted_as_observer(node) and not will_rejoin(node):
             wipe = advise(layout.name, "wipe", NODE=node.node_id)
             raise ClusterError(
                 f"the metadata log in {node.data_dir / METADATA_DIRECTORY} was deleted, so node {node.node_id} has forgotten its votes. "
@@ -74,11 +72,6 @@ def require_restartable(layout: ClusterLayout, nodes: Sequence[NodeLayout], port
         pid = pid_of(node)
         own = listening_ports(pid) if pid is not None else ()
         ports.require(node, listener_addresses(node), except_ports=own, node_count=layout.node_count)
-
-
-def _has_no_metadata(node: NodeLayout) -> bool:
-    """A static voter set needs no metadata to form a quorum, and a directory that the user has chosen is not inspected."""
-    return has_own_data_dir(node) and not has_metadata_log(node) and not has_static_voters(node)
 
 
 def _was_emptied(node: NodeLayout) -> bool:

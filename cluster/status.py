@@ -15,7 +15,7 @@ import attrs
 from raftkafka.cluster.hints import counted, listed
 from raftkafka.cluster.layout import ClusterLayout, existing_layout
 from raftkafka.cluster.lost_records import awaits_consent, consent_report, holes_report, notable_logs, unclean_election_report
-from raftkafka.cluster.metadata_damage import rejoining_explanation
+from raftkafka.cluster.metadata_damage import quorum_damage, rejoining_explanation
 from raftkafka.cluster.replica_damage import damaged_replicas_report
 from raftkafka.cluster.screen import causes_report, failures_report, nodes_table, quorum_line
 from raftkafka.cluster.state.advice import Step, recovery_steps, restart_steps
@@ -66,7 +66,7 @@ def describe(layout: ClusterLayout, snapshot: Snapshot, *, everything: bool = Fa
     paragraphs += [
         "\n".join(filter(None, map(damaged_replicas_report, running))),
         failures_report(layout, {node.node_id: node.report.responses.view for node in snapshot.nodes}),
-        rejoining_explanation(layout),
+        rejoining_explanation(layout, quorum_damage(layout)),
         *_folder_reports(snapshot),
         _advice(layout, snapshot),
         "" if view is None else unclean_election_report(layout, view, logs, everything=everything),
@@ -89,7 +89,7 @@ def short_diagnosis(snapshot: Snapshot) -> str:
     lost_logs = {node_id: describe_offline_logs(node_id, logs) for node_id, logs in snapshot.view.offline_logs().items()}
     lost_logs |= snapshot.findings.deleted_logs
     sentences += [f"Restart node {node_id}, because {reason}." for node_id, reason in lost_logs.items()]
-    sentences += [f"Node {node_id} is still fetching its damaged metadata log again." for node_id in snapshot.findings.rejoining]
+    sentences += [f"Node {node_id} has not rejoined the quorum yet." for node_id in snapshot.findings.rejoining]
     return " ".join(sentences)
 
 
@@ -140,8 +140,8 @@ def _folder_reports(snapshot: Snapshot) -> Iterator[str]:
             f"warning: {deleted} while node {node_id} is running. After a kill and a start, it copies the records from another replica. "
             "Otherwise the next write there fails the log directory, and a node without another one exits."
         )
-    for error in dict.fromkeys(findings.start_errors.values()):
-        yield f"warning: {error}"
+    if not findings.needs_consent:  # Otherwise each error repeats the explanation of the metadata log's damage.
+        yield from (f"warning: {error}" for error in dict.fromkeys(findings.start_errors.values()))
     if findings.pending_faults:
         yield "\n".join(["warning: these injected faults have not been undone:", *(f"- {fault}" for fault in findings.pending_faults)])
     if findings.running_faults:

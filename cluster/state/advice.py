@@ -31,6 +31,8 @@ def recovery_steps(snapshot: Snapshot) -> list[Step]:
     if snapshot.health is Health.HEALTHY:
         return []
     findings = snapshot.findings
+    if findings.needs_consent:
+        return [Step("recover-quorum")] if findings.has_readable_metadata else []
     paused = snapshot.ids_of(NodeHealth.PAUSED)
     stopped = sorted({*snapshot.ids_of(NodeHealth.DOWN), *findings.deleted_logs})
     # A change to a topic can be undone only when the cluster works again.
@@ -56,7 +58,7 @@ def recovery_steps(snapshot: Snapshot) -> list[Step]:
 
 def restart_steps(snapshot: Snapshot) -> list[Step]:
     """Returns the last resort for nodes that run but do not work, without a known cause. Such nodes usually recover by themselves."""
-    if snapshot.findings.start_errors or snapshot.findings.rejoining:
+    if snapshot.findings.start_errors or snapshot.findings.rejoining or snapshot.findings.needs_consent:
         return []
     if snapshot.view is None:
         return [Step("cluster-down"), Step("cluster")]
@@ -67,12 +69,9 @@ def restart_steps(snapshot: Snapshot) -> list[Step]:
 def _start_steps(snapshot: Snapshot, stopped: list[int]) -> list[Step]:
     findings = snapshot.findings
     voters = [node.node_id for node in snapshot.nodes if node.report.is_controller]
-    if findings.rejoining and len(voters) - len(findings.rejoining) <= len(voters) // 2:
-        return []  # No start helps, because the intact voters cannot elect a leader.
     startable = [node_id for node_id in stopped if node_id not in findings.start_errors]
-    if findings.rejoining or findings.start_errors:
-        # A damaged voter cannot register before the intact ones run, and a broker needs the voters.
-        startable.sort(key=lambda node_id: (node_id not in voters, node_id in findings.rejoining))
+    if findings.start_errors:
+        startable.sort(key=lambda node_id: node_id not in voters)  # A broker needs the voters.
     elif len(startable) > 1:
         # One `start` would wait in vain if it made a majority only together with a wiped node, which cannot vote.
         return [Step("cluster")]

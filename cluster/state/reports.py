@@ -64,7 +64,10 @@ class FolderFindings:
     deleted_logs: Mapping[int, str] = attrs.field(factory=dict)
     """For each running node whose logs were deleted, a sentence that names them. The ISRs still list such a replica."""
     rejoining: tuple[int, ...] = ()
-    """The voters whose metadata log is damaged, and which do not vote until they have fetched it again."""
+    """The voters whose metadata log is damaged or a copy, and which do not count until the quorum has confirmed it."""
+    needs_consent: bool = False
+    """Whether no quorum leader can be elected unless the operator accepts a loss of metadata."""
+    has_readable_metadata: bool = True
     start_errors: Mapping[int, str] = attrs.field(factory=dict)
     """For each stopped node that cannot be started, the reason and the remedy."""
     pending_faults: tuple[str, ...] = ()

@@ -20,7 +20,7 @@ from raftkafka.client.security import ClientSecurity
 from raftkafka.cluster.faults.journal import recorded_faults
 from raftkafka.cluster.layout import HOST, ClusterError, ClusterLayout, NodeLayout, read_state
 from raftkafka.cluster.log_causes import has_listened
-from raftkafka.cluster.metadata_damage import rejoining_voters
+from raftkafka.cluster.metadata_damage import quorum_damage
 from raftkafka.cluster.processes import ProcessState, process_state
 from raftkafka.cluster.repair import deleted_logs_of
 from raftkafka.cluster.securing import security_of
@@ -133,9 +133,12 @@ def folder_findings(layout: ClusterLayout) -> FolderFindings:
         elif deleted := deleted_logs_of(node):
             deleted_logs[node.node_id] = deleted
     faults = recorded_faults(layout.directory)
+    damage = quorum_damage(layout)
     return FolderFindings(
         deleted_logs=deleted_logs,
-        rejoining=tuple(node.node_id for node in rejoining_voters(layout)),
+        rejoining=tuple(damage.rejoining),
+        needs_consent=damage.plan is not None,
+        has_readable_metadata=damage.plan is None or damage.is_recoverable,
         start_errors=start_errors,
         pending_faults=tuple(fault.text for fault in faults if not fault.is_injector_alive),
         running_faults=tuple(fault.text for fault in faults if fault.is_injector_alive),

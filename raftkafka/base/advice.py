@@ -36,6 +36,7 @@ COMMANDS: Mapping[str, tuple[str, Mapping[str, str]]] = {
     "wipe": ("cluster wipe", {"KILL": "--kill", "FORCE": "--force", **_NODE}),
     "partition": ("cluster partition", {"A": "--from", "B": "--to", **_NAME}),
     "heal": ("cluster heal", {"SKIP_TOPICS": "--skip-topics", **_NAME}),
+    "recover-quorum": ("cluster recover-quorum", _NAME),
     "sim": ("sim", {**_SEEDED, "PLAN": "--plan", "HTML": "--html"}),
     "sim-shrink": ("sim-shrink", {**_SEEDED, "PLAN": "--plan"}),
     "sim-many": ("sim-many", _SEEDED),

@@ -68,6 +68,7 @@ from raftkafka.metadata.control_messages import (
 )
 from raftkafka.raft import effects as raft_effects
 from raftkafka.raft.lease import MIN_SLEEP_MS, host_woke
+from raftkafka.raft.rejoining import ADVICE as REJOINING_ADVICE
 from raftkafka.raft.voters import VoterSet
 from raftkafka.storage.directories.meta_properties import MetaProperties
 
@@ -565,7 +566,8 @@ class BrokerNode:
             lifecycle.outputs.clear()
             lifecycle.tick(now_ms)
         if lifecycle.failure is not None:
-            self._effects.append(Halt(lifecycle.failure))
+            advice = f". This node has not rejoined the quorum: {REJOINING_ADVICE}" if self._components.raft.state.is_rejoining else ""
+            self._effects.append(Halt(lifecycle.failure + advice))
         return moved
 
     def _should_disconnect_clients(self, now_ms: int) -> bool:

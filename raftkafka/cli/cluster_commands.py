@@ -27,7 +27,7 @@ _SHOW_CURSOR = b"\x1b[?25h\n"
 
 SECTIONS = {
     "Start, inspect and stop": ("up", "status", "list", "down", "clean", "disposable"),
-    "Inject faults and recover": ("kill", "stop", "start", "pause", "resume", "partition", "heal", "wipe", "inject"),
+    "Inject faults and recover": ("kill", "stop", "start", "pause", "resume", "partition", "heal", "wipe", "inject", "recover-quorum"),
     "Change a running cluster": ("scale-out", "scale-in", "roll", "secure"),
 }
 KAFKA_CLUSTER = {
@@ -262,6 +262,19 @@ def stop(name: str, node_id: int) -> None:
 def partition(name: str, from_ids: list[int], to_ids: list[int], one_way: bool, delay_ms: int | None) -> None:
     """Create a network partition, or delay traffic between nodes."""
     cluster.partition(name=name, from_ids=from_ids, to_ids=to_ids, one_way=one_way, delay_ms=delay_ms or 0)
+
+
+@cluster_group.command("recover-quorum")
+@name_option
+@repeatable
+def recover_quorum(name: str) -> None:
+    """Restart a quorum that has lost metadata.
+
+    The voters continue with the best log that one of them can read. `raftkafka cluster status` says what that loses.
+    """
+    from raftkafka.cluster.quorum_recovery import recover_cluster
+
+    recover_cluster(name=name)
 
 
 @cluster_group.command("heal")

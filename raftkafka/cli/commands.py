@@ -12,7 +12,7 @@ import click
 
 from raftkafka.cli.balance_command import balance
 from raftkafka.cli.chaos_commands import chaos, check
-from raftkafka.cli.cluster_commands import cluster_group
+from raftkafka.cli.cluster_commands import cluster_group, repeatable
 from raftkafka.cli.console_command import console
 from raftkafka.cli.elastic_commands import roll, scale_in, scale_out, secure, wipe
 from raftkafka.cli.fault_commands import disposable, inject
@@ -28,7 +28,7 @@ from raftkafka.tools.registry import TOOLS
 CONTEXT = {"help_option_names": ["-h", "--help"]}
 
 SECTIONS = {
-    "Run a cluster": ("cluster", "broker", "console", "balance"),
+    "Run a cluster": ("cluster", "broker", "console", "balance", "recover-quorum"),
     "Learn": ("learn", "lab", "rules", "site"),
     "Simulate": ("sim", "sim-many", "sim-search", "sim-shrink", "sim-coverage", "sim-speed", "profiles"),
     "Test and measure": ("chaos", "check", "bench"),
@@ -62,6 +62,21 @@ def broker(arguments: tuple[str, ...]) -> None:
     from raftkafka.cli.broker import run_broker_command
 
     sys.exit(run_broker_command(arguments))
+
+
+@commands.command("recover-quorum")
+@click.argument("directories", nargs=-1, required=True, type=click.Path(exists=True, file_okay=False, path_type=Path))
+@click.option("--execute", is_flag=True, help="Accept the loss and change the files. Without it, the command only reports.")
+@repeatable
+def recover_quorum(directories: tuple[Path, ...], execute: bool) -> None:
+    """Recover the metadata logs of stopped controllers.
+
+    DIRECTORIES are the metadata.log.dir of each controller that you still have. The damaged ones get the best log that is readable in any
+    of them, and count as voters again. For a cluster of `raftkafka cluster up`, use `raftkafka cluster recover-quorum`.
+    """
+    from raftkafka.cli.quorum_recovery import recover_directories
+
+    recover_directories(directories, execute=execute)
 
 
 @commands.command("bench")

@@ -10,7 +10,9 @@ Read the modules in this order:
 3. `node`: the entry point, which dispatches every message and timeout.
 4. `election`, `replication` (the leader's side) and `following` (the follower's side): the core algorithm.
 5. `snapshots`, `voters`, `membership`, `transfer`, `lease` and `rejoining`: the extensions.
-6. `driver`: connects the state machine to its files (`store`, `recovery`, `checkpoint`, `frames`). The application uses this interface.
+6. `driver`: connects the state machine to its files (`store`, `inspection`, `recovery`, `checkpoint`, `frames`). The application uses
+   this interface.
+7. `consent`: an operator's recovery of a quorum that has lost entries.
 
 The scripts in tests/raft/scripts show each case message by message.
 

@@ -1,7 +1,8 @@
-"""The file `quorum-checkpoint`, which records how much of Raft's state was durable. It reveals a file that is later removed or shortened.
+"""The file `quorum-checkpoint`, which records how much of Raft's state was durable, and in which files. It reveals a file that is later
+removed or shortened, and a copy of the files.
 
-Without it, a missing vote would look like a first start, and a shortened log like a write that a crash interrupted. It lies next to Raft's
-directory, so that it also reveals the loss of the whole directory.
+Without it, a missing vote would look like a first start, a shortened log like a write that a crash interrupted, and an old backup like a
+node that was merely down. It lies next to Raft's directory, so that it also reveals the loss of the whole directory.
 
 Invariants
 - A checkpoint is appended after the fsync that it describes, and before any message that depends on that fsync.
@@ -14,11 +15,13 @@ import contextlib
 
 import attrs
 
-from raftkafka.base.disk import Disk, write_new_file
+from raftkafka.base.disk import Disk
 from raftkafka.base.errors import DiskError
-from raftkafka.raft.frames import decode_frame, encode_frame, next_frame_position
+from raftkafka.raft.frames import encode_frame, valid_frames
 
 CHECKPOINT_FILE = "quorum-checkpoint"
+UNMODIFIED_FILE = "meta.properties"
+"""A file next to the checkpoint that the node never modifies. Its change time reveals a copy that was written over the original."""
 MAX_FILE_BYTES = 16_384
 """The file starts again with the latest checkpoint when it has reached this size."""
 
@@ -30,43 +33,44 @@ class Checkpoint:
     epoch: int
     sequence: int
     end_offset: int
+    stamp: tuple[int, ...] = ()
+    """The `stamp_of_files` at the time of the checkpoint. Release 0.5.0 records none."""
 
 
 def checkpoint_path(directory: str) -> str:
     """Returns the path of the checkpoint file that belongs to Raft's directory."""
-    parent, separator, _ = directory.rpartition("/")
-    return f"{parent}{separator}{CHECKPOINT_FILE}"
+    return _next_to(directory, CHECKPOINT_FILE)
+
+
+def stamp_of_files(disk: Disk, directory: str) -> tuple[int, ...]:
+    """Returns numbers that a copy of the node's files does not preserve. The checkpoint file must exist."""
+    inode = disk.stamp(checkpoint_path(directory)).inode
+    unmodified = _next_to(directory, UNMODIFIED_FILE)
+    return (inode, *attrs.astuple(disk.stamp(unmodified))) if disk.exists(unmodified) else (inode,)
 
 
 def encode_checkpoint(checkpoint: Checkpoint) -> bytes:
-    return b"".join(encode_frame([checkpoint.epoch, checkpoint.sequence, checkpoint.end_offset]))
+    return b"".join(encode_frame([checkpoint.epoch, checkpoint.sequence, checkpoint.end_offset, *checkpoint.stamp]))
 
 
 def read_checkpoint(disk: Disk, directory: str) -> Checkpoint | None:
     """Returns the last valid checkpoint, or None if there is none."""
     path = checkpoint_path(directory)
-    return decode_checkpoint(disk.read_file(path)) if disk.exists(path) else None
-
-
-def decode_checkpoint(data: bytes) -> Checkpoint | None:
-    """Returns the last valid checkpoint in the content of a file, or None if there is none."""
     checkpoint = None
-    position = 0
-    while (found := next_frame_position(data, position)) is not None:
-        frame = decode_frame(data, found)
-        assert frame is not None
-        (epoch, sequence, end_offset, *_), position = frame
-        checkpoint = Checkpoint(epoch=epoch, sequence=sequence, end_offset=end_offset)
+    for epoch, sequence, end_offset, *stamp in valid_frames(disk.read_file(path) if disk.exists(path) else b""):
+        checkpoint = Checkpoint(epoch=epoch, sequence=sequence, end_offset=end_offset, stamp=tuple(stamp))
     return checkpoint
 
 
 def append_checkpoint(disk: Disk, directory: str, checkpoint: Checkpoint) -> None:
-    """Appends a checkpoint. If the disk rejects it, the previous one remains true."""
-    path = checkpoint_path(directory)
-    data = encode_checkpoint(checkpoint)
-    with contextlib.suppress(DiskError):
-        with contextlib.closing(disk.open(path, create=True)) as file:
-            if file.size_bytes < MAX_FILE_BYTES:
-                file.append([data])
-                return
-        write_new_file(disk, path, data)
+    """Appends a checkpoint with the current stamp. If the disk rejects it, the file claims less and remains true."""
+    with contextlib.suppress(DiskError), contextlib.closing(disk.open(checkpoint_path(directory), create=True)) as file:
+        data = encode_checkpoint(attrs.evolve(checkpoint, stamp=stamp_of_files(disk, directory)))
+        if file.size_bytes >= MAX_FILE_BYTES:
+            file.truncate(0)  # The file keeps its inode, so a file that a restore puts in its place always has another one.
+        file.append([data])
+
+
+def _next_to(directory: str, name: str) -> str:
+    parent, separator, _ = directory.rpartition("/")
+    return f"{parent}{separator}{name}"

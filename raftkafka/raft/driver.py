@@ -23,11 +23,10 @@ from typing import TypeAlias
 import attrs
 
 from raftkafka.base.disk import Disk, Persist
-from raftkafka.base.errors import CorruptRecord, DiskError
+from raftkafka.base.errors import DiskError
 from raftkafka.base.ids import NodeId
 from raftkafka.base.observed import observed
 from raftkafka.base.rules import Rule
-from raftkafka.raft.checkpoint import checkpoint_path
 from raftkafka.raft.config import RaftConfig
 from raftkafka.raft.effects import (
     ApplicationEffect,
@@ -41,11 +40,12 @@ from raftkafka.raft.effects import (
     WriteSnapshot,
     WriteVote,
 )
+from raftkafka.raft.inspection import COPY_REASON
 from raftkafka.raft.messages import RaftMessage
 from raftkafka.raft.node import RaftNode
 from raftkafka.raft.roles import Leader
 from raftkafka.raft.status import RaftStatus, status_of
-from raftkafka.raft.store import LoadedState, LostVote, RaftStore
+from raftkafka.raft.store import RaftStore
 from raftkafka.raft.voters import Voter, VoterSet
 
 
@@ -81,7 +81,6 @@ class RaftDriver:
         """The node's state. Callers must not modify it."""
         self.next_deadline_ms = self._node.next_deadline_ms
         self._store = RaftStore(disk, directory, unsafe_rename_before_fsync=config.unsafe_skips(Rule.SYNC_BEFORE_RENAMING))
-        self._directory = directory
         self._queue: deque[_Queued] = deque()
         self._at_once: list[ApplicationEffect] = []
         self._next_token = 1
@@ -93,12 +92,15 @@ class RaftDriver:
         """A counter that increases whenever the state may have changed."""
 
     def start(self, now_ms: int) -> None:
-        """Loads the vote, the snapshot and the log, and truncates a torn tail.
+        """Loads the vote, the snapshot and the log. If durable data may be missing, the node starts rejoining.
 
-        If durable data is missing, the node starts rejoining. Raises `CorruptRecord` if no other voter can have the missing entries, and
-        `NewerFormat` if a newer release wrote the files.
+        Raises `NewerFormat` if a newer release wrote the files.
         """
-        loaded = self._load()
+        loaded = self._store.load()
+        distrust = loaded.distrust
+        if distrust is not None:
+            kind = "metadata-log-copied" if distrust.reason == COPY_REASON else "metadata-log-damaged"
+            self._queue.append(observed(kind, reason=distrust.reason))
         if loaded.truncated_bytes:
             self._queue.append(observed("torn-tail-truncated", bytes=loaded.truncated_bytes))
         self._node.start(
@@ -107,27 +109,11 @@ class RaftDriver:
             snapshot=loaded.snapshot,
             entries=loaded.entries,
             initial_voters=loaded.initial_voters,
-            is_rejoining=loaded.is_rejoining,
+            is_rejoining=distrust is not None,
+            required_end_offset=0 if distrust is None else distrust.required_end_offset,
             now_ms=now_ms,
         )
         self._write()
-
-    def _load(self) -> LoadedState:
-        try:
-            return self._store.load()
-        except CorruptRecord as damage:
-            if not isinstance(damage, LostVote) and self._was_sole_voter():
-                raise CorruptRecord(
-                    f"{damage}. This node was formatted as the only voter, so it cannot fetch the metadata log again. Restore "
-                    f"{self._directory} from a backup or from a voter that was added later, and delete {checkpoint_path(self._directory)}."
-                ) from None
-            self._queue.append(observed("metadata-log-damaged", reason=str(damage)))
-            self._store.prepare_rejoining(damage)
-        return self._store.load()
-
-    def _was_sole_voter(self) -> bool:
-        initial_voters = self._store.load_initial_voters()
-        return list(self.state.voters if initial_voters is None else initial_voters) == [self.state.node_id]
 
     # -- inputs from the network, the clock and the disk
 

@@ -13,6 +13,7 @@ Rules and sources
 - Thesis 4.2.3 (leader stickiness): a node that has recently heard from a leader rejects votes and pre-votes, and does not adopt the
   candidate's epoch. The exception is an election that the leader requested (thesis 3.10).
 - Thesis 6.2 (check quorum): a leader resigns if a majority stops responding. See `replication.check_quorum`.
+- A voter that may have lost state counts only in a unanimous election. See `rejoining`.
 
 We add two optimizations. If two nodes run a pre-vote at the same time, the one with the older log, or else the higher id, backs off. This
 makes split votes rare. Also, a voter that is known to be down counts as a rejection, so a round that cannot be won ends immediately.
@@ -23,6 +24,7 @@ from __future__ import annotations
 from raftkafka.base.ids import NodeId
 from raftkafka.base.rules import Rule
 from raftkafka.base.texts import phrase
+from raftkafka.raft import rejoining
 from raftkafka.raft.effects import LeadershipGained
 from raftkafka.raft.lease import leader_is_unreachable, leader_silence_ms, predecessor
 from raftkafka.raft.messages import EntryKind, LeaderHint, ObserveRequest, VoteRequest, VoteResponse
@@ -100,6 +102,7 @@ def _request_votes(state: RaftState, *, pre_vote: bool, transfer: bool) -> None:
         pre_vote=pre_vote,
         transfer=transfer,
         directory_id=state.directory_id,
+        is_rejoining=state.is_rejoining,
     )
     for voter in state.other_voters:
         state.send(voter, request)
@@ -122,7 +125,9 @@ def on_vote_response(state: RaftState, source: NodeId, response: VoteResponse, n
         assert isinstance(role, Prospective | Candidate)
         if state.counts_as_voter(source, response.directory_id):
             role.votes[source] = response.granted
-            if response.granted and isinstance(role, Candidate):
+            if response.granted_while_rejoining:
+                role.rejoining_votes[source] = None
+            if (response.granted or response.granted_while_rejoining) and isinstance(role, Candidate):
                 role.leader_heard_ms = max(role.leader_heard_ms, now_ms - response.leader_silence_ms)
                 role.leader_is_unreachable = role.leader_is_unreachable and response.leader_is_unreachable
         else:
@@ -131,33 +136,39 @@ def on_vote_response(state: RaftState, source: NodeId, response: VoteResponse, n
 
 
 def _count_votes(state: RaftState, now_ms: int) -> None:
-    """Ends the round as soon as a majority has granted its vote, or can no longer do so."""
+    """Ends the round as soon as the node has the votes that it needs, or can no longer get them."""
     role = state.role
     assert isinstance(role, Prospective | Candidate)
     granted = [voter for voter, is_granted in role.votes.items() if is_granted]
     rejected = [voter for voter in state.other_voters if voter not in granted and (voter in role.votes or voter in state.lost_peers)]
-    if len(granted) >= state.majority:
+    has_majority = len(granted) >= state.majority and not state.is_rejoining
+    can_get_majority = len(state.voters) - len(rejected) >= state.majority and not state.is_rejoining
+    can_be_unanimous = all(voter in role.rejoining_votes for voter in rejected)
+    if has_majority or all(voter in granted or voter in role.rejoining_votes for voter in state.voters):
         if isinstance(role, Prospective):
             start_election(state, now_ms)
         else:
-            become_leader(state, now_ms)
-    elif len(state.voters) - len(rejected) < state.majority:
+            become_leader(state, now_ms, is_unanimous=not has_majority)
+    elif not can_get_majority and not can_be_unanimous:
         state.observe("round-lost", epoch=state.epoch, round="pre-vote" if isinstance(role, Prospective) else "vote")
         state.role = Unattached(deadline_ms=now_ms + state.short_timeout_ms())
         state.failed_rounds = min(state.failed_rounds + 1, MAX_FAILED_ROUNDS)
 
 
-def become_leader(state: RaftState, now_ms: int) -> None:
+def become_leader(state: RaftState, now_ms: int, *, is_unanimous: bool = False) -> None:
     """Becomes Leader after winning an election.
 
     The new leader appends a LEADER_CHANGE entry in its own epoch. Committing that entry also commits all earlier entries (thesis 6.4,
     KIP-595).
     """
     assert isinstance(state.role, Candidate)
+    if state.is_rejoining:
+        rejoining.end(state, voted_for=state.node_id)
     is_unreachable = state.role.leader_is_unreachable and leader_is_unreachable(state)
     gained = LeadershipGained(state.epoch, state.log.end_offset, predecessor(state), is_unreachable)
     state.failed_rounds = state.votes_without_leader = 0
     state.role = new_leader(state, now_ms, election_ms=now_ms - state.role.started_ms)
+    state.role.is_unanimous = is_unanimous
     state.last_leader = None
     state.observe("became-leader", epoch=state.epoch, start_offset=state.log.end_offset)
     state.set_leader(state.node_id)
@@ -221,8 +232,8 @@ def _sticks_to_leader(state: RaftState, request: VoteRequest, now_ms: int) -> bo
 
 
 def _would_vote(state: RaftState, source: NodeId, request: VoteRequest, *, epoch: int) -> bool:
-    """Returns the decision of `decisions.raft.grant_vote` for an election in this epoch. A rejoining node never votes."""
-    if state.is_rejoining:
+    """Returns the decision of `decisions.raft.grant_vote` for an election in this epoch, unless the candidate lacks lost entries."""
+    if request.end_offset < state.required_end_offset:
         return False
     return state.config.decisions.grant_vote(
         candidate_id=source,
@@ -239,11 +250,14 @@ def _would_vote(state: RaftState, source: NodeId, request: VoteRequest, *, epoch
 def _adjust_timing(state: RaftState, source: NodeId, request: VoteRequest, now_ms: int, *, is_granted: bool) -> None:
     """Adjusts this node's timers after a pre-vote request, so that the election ends sooner:
 
-    - If it grants the pre-vote, it delays or abandons its own attempt so that the requester can go first.
+    - If it grants the pre-vote, it delays or abandons its own attempt so that the requester can go first. It does not wait for a
+      rejoining requester, which cannot win while any voter is down.
     - If it has no live leader and its log is more up to date than the requester's, it starts its own attempt soon.
     - If it is the leader, it sends the requester a heartbeat.
     """
     role = state.role
+    if is_granted and request.is_rejoining and not state.is_rejoining:
+        return
     if is_granted and isinstance(role, Unattached):
         role.deadline_ms = max(role.deadline_ms, now_ms + state.short_timeout_ms())
     elif is_granted and isinstance(role, Prospective) and _wins_tie(state, source, request):
@@ -266,7 +280,8 @@ def _respond(state: RaftState, source: NodeId, request: VoteRequest, rejection: 
         epoch=state.epoch,
         request_epoch=request.epoch,
         pre_vote=request.pre_vote,
-        granted=rejection is None,
+        granted=rejection is None and not state.is_rejoining,
+        granted_while_rejoining=rejection is None and state.is_rejoining,
         directory_id=state.directory_id,
         leader_silence_ms=leader_silence_ms(state, now_ms),
         leader_is_unreachable=leader_is_unreachable(state),
@@ -276,7 +291,7 @@ def _respond(state: RaftState, source: NodeId, request: VoteRequest, rejection: 
 
 def _describe_rejection(state: RaftState, request: VoteRequest) -> str:
     """Returns the words in which the event log reports a rejected vote."""
-    if state.is_rejoining:
+    if request.end_offset < state.required_end_offset:
         return phrase("reasons.rejoining")
     if request.epoch < state.epoch:
         return phrase("reasons.stale-epoch", epoch=state.epoch)

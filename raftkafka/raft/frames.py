@@ -16,6 +16,7 @@ A file that is replaced atomically consists of one frame, whose payload starts w
 from __future__ import annotations
 
 import struct
+from collections.abc import Iterator
 from typing import Any
 
 import msgpack
@@ -84,3 +85,14 @@ def next_frame_position(data: bytes, position: int) -> int | None:
             return found
         position = found + 1
     return None
+
+
+def valid_frames(data: bytes, position: int = 0) -> Iterator[Any]:
+    """Yields the value of each valid frame at or after `position`, and skips everything else."""
+    while (found := data.find(MAGIC, position)) >= 0:
+        frame = decode_frame(data, found)
+        if frame is None:
+            position = found + 1
+        else:
+            value, position = frame
+            yield value

@@ -64,6 +64,8 @@ class VoteRequest:
     pre_vote: bool
     transfer: bool
     directory_id: bytes
+    is_rejoining: bool = False
+    """Whether the sender needs the votes of all voters. See `rejoining`."""
 
 
 @attrs.frozen(kw_only=True)
@@ -79,6 +81,8 @@ class VoteResponse:
     """A lower bound on the time since the voter last heard from a leader or was the leader itself."""
     leader_is_unreachable: bool = False
     """Whether the voter has lost its connections to the last leader that it followed."""
+    granted_while_rejoining: bool = False
+    """A vote that counts only if all voters vote for the candidate. `granted` is false, so that older releases do not count it."""
 
 
 @attrs.frozen(kw_only=True)

@@ -66,6 +66,7 @@ class RaftNode:
         now_ms: int,
         initial_voters: VoterSet | None = None,
         is_rejoining: bool = False,
+        required_end_offset: int = 0,
     ) -> None:
         """Starts the node from the state that was loaded from disk. A sole voter elects itself immediately.
 
@@ -90,7 +91,7 @@ class RaftNode:
         if snapshot is not None:
             state.emit(SnapshotLoaded(snapshot.end_offset, snapshot.epoch, snapshot.data))
         if is_rejoining:
-            rejoining.begin(state)
+            rejoining.begin(state, required_end_offset=required_end_offset)
         if not state.may_campaign:
             election.announce_observer(state, now_ms)
         elif state.is_voter and not state.other_voters:
@@ -279,7 +280,7 @@ class RaftNode:
         transfer in the same epoch, it costs one election, which follows the usual voting rules.
         """
         state = self.state
-        if message.epoch == state.epoch and state.leader_id == source and state.may_campaign:
+        if message.epoch == state.epoch and state.leader_id == source and state.may_campaign and not state.is_rejoining:
             state.observe("timeout-now-received", by=source, epoch=state.epoch)
             election.start_election(state, now_ms, transfer=True)
 

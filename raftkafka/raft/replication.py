@@ -24,7 +24,7 @@ from raftkafka.base.texts import phrase
 from raftkafka.raft.effects import WriteEntries
 from raftkafka.raft.log import Terms
 from raftkafka.raft.messages import ABSENT, NOT_REJOINING, AppendRequest, AppendResponse, Entry, EntryKind, SnapshotResponse, TimeoutNow
-from raftkafka.raft.rejoining import accepted_rejoin_id, note_rejoin
+from raftkafka.raft.rejoining import accepted_rejoin_id, awaits_rejoining_voters, note_rejoin
 from raftkafka.raft.roles import Leader, Replica
 from raftkafka.raft.snapshots import begin_snapshot, send_chunk
 from raftkafka.raft.state import RaftState
@@ -308,7 +308,9 @@ def check_quorum(state: RaftState, role: Leader, now_ms: int) -> None:
     if state.config.unsafe_skips(Rule.CHECK_QUORUM):
         return
     oldest_ms = now_ms - state.check_quorum_timeout_ms
-    responding = [replica.node_id for replica in role.replicas.values() if replica.is_voter and replica.contact_ms > oldest_ms]
+    awaited = state.voters if awaits_rejoining_voters(state, role) else ()
+    counted = [replica for replica in role.replicas.values() if replica.is_voter or replica.node_id in awaited]
+    responding = [replica.node_id for replica in counted if replica.contact_ms > oldest_ms]
     if state.is_voter:
         responding.append(state.node_id)
     if len(responding) < state.majority:

@@ -59,6 +59,7 @@ class Prospective:
 
     deadline_ms: int
     votes: dict[NodeId, bool]
+    rejoining_votes: dict[NodeId, None] = attrs.Factory(dict)
 
 
 @attrs.define(eq=False, kw_only=True)
@@ -67,6 +68,7 @@ class Candidate:
 
     deadline_ms: int
     votes: dict[NodeId, bool]
+    rejoining_votes: dict[NodeId, None] = attrs.Factory(dict)
     started_ms: int = 0
     leader_heard_ms: int = 0
     """The latest time at which any node that voted for this candidate may have heard from a leader."""
@@ -149,6 +151,8 @@ class Leader:
     woke_ms: int = 0
     """When the host last woke up from sleep. A round that started earlier is of unknown age (`lease.py`)."""
     transfer: Transfer | None = None
+    is_unanimous: bool = False
+    """Whether the election needed the votes of rejoining voters, so that every voter took part."""
 
 
 Role = Unattached | Follower | Prospective | Candidate | Leader

@@ -66,6 +66,8 @@ class RaftState:
     """The last leader that this node followed. None if it has followed no leader since it started or was the leader itself."""
     rejoin_id: int = NOT_REJOINING
     """Set while the node is rejoining, after it has lost its vote or a part of its log. See `rejoining`."""
+    required_end_offset: int = 0
+    """While the node is rejoining, it supports no candidate whose log ends before this offset, not even itself."""
     failed_rounds: int = 0
     votes_without_leader: int = 0
     """The number of epochs in which this node has voted since it last knew a leader."""
@@ -94,7 +96,7 @@ class RaftState:
 
     @property
     def is_rejoining(self) -> bool:
-        """Whether this node has lost state, and must neither vote nor count towards a majority yet."""
+        """Whether this node has lost state, and must not count towards a majority yet."""
         return self.rejoin_id != NOT_REJOINING
 
     @property
@@ -105,7 +107,7 @@ class RaftState:
         figure 4.6). Its own vote does not count in that case.
         """
         if self.is_rejoining:
-            return False
+            return self.is_voter and self.log.end_offset >= self.required_end_offset
         is_uncommitted = self.history.last_change >= self.high_watermark
         return self.is_voter or (is_uncommitted and self._is_in(self.history.before_last_change))
 

@@ -7,16 +7,16 @@ The directory contains:
   replaced atomically.
 - `log-<sequence>-<base offset>`: an append-only segment with one batch per frame. A segment overrides all earlier segments from its base
   offset on. To truncate the log, the store starts a new segment at that offset, so a crash cannot mix old and new entries.
-- `rejoining`: exists, and is not empty, from the loss of the vote or the log until the node has rejoined (see `rejoining`).
-- `damaged-<name>`: the files of a damaged log, which are kept for an operator and never read.
+- `rejoining`: exists, and is not empty, while the node may have forgotten a vote or an entry (see `rejoining`).
 
-The file `quorum-checkpoint` next to the directory reveals missing data (see `checkpoint`).
+The file `quorum-checkpoint` next to the directory reveals missing data and copies (see `checkpoint`). `inspection` reads all of them.
 
 Invariants
 - Segments apply in sequence order. Segments before the snapshot's first live segment are deleted once the snapshot is durable, and are
   ignored if a crash undoes the deletion.
 - Every frame records the offset below which the log was durable when the frame was written. A corrupt or missing frame below such an offset
-  means that acknowledged data was lost, and raises `CorruptRecord`. Any other damage is a torn tail, which is truncated.
+  means that acknowledged data was lost. Any other damage is a torn tail, which is truncated.
+- Damage changes no segment, snapshot or checkpoint until the node follows a leader, or is elected.
 - Data read at startup is made durable before the node responds to anything, because a killed process may have left it in the page cache.
 
 Sources: "Protocol-Aware Recovery for Consensus-Based Storage" (FAST 2018) on distinguishing a crash from corruption; Raft paper, figure 2
@@ -26,27 +26,27 @@ Sources: "Protocol-Aware Recovery for Consensus-Based Storage" (FAST 2018) on di
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 import attrs
 
 from raftkafka.base.disk import Buffer, Disk, DiskFile, FileWrite, write_new_file
-from raftkafka.base.errors import CorruptRecord
 from raftkafka.base.ids import NodeId
-from raftkafka.raft.checkpoint import Checkpoint, append_checkpoint, checkpoint_path, encode_checkpoint, read_checkpoint
+from raftkafka.raft.checkpoint import Checkpoint, append_checkpoint, checkpoint_path, encode_checkpoint
 from raftkafka.raft.effects import Snapshot
-from raftkafka.raft.frames import decode_file, encode_file, encode_frame
+from raftkafka.raft.frames import encode_file, encode_frame
+from raftkafka.raft.inspection import INITIAL_VOTERS_FILE as INITIAL_VOTERS_FILE
+from raftkafka.raft.inspection import (
+    REJOINING_FILE,
+    SET_ASIDE_PREFIX,
+    SNAPSHOT_FILE,
+    VOTE_FILE,
+    Distrust,
+    Inspection,
+    encode_distrust,
+    inspect_files,
+)
 from raftkafka.raft.messages import Entry
-from raftkafka.raft.recovery import SegmentFile, recover_log, require_checkpointed_log
-from raftkafka.raft.voters import VoterSet, decode_voters, encode_voters
-
-INITIAL_VOTERS_FILE = "initial-voters"
-REJOINING_FILE = "rejoining"
-DAMAGED_PREFIX = "damaged-"
-
-
-class LostVote(CorruptRecord):
-    """The vote file is missing, corrupt or outdated. The log is complete."""
+from raftkafka.raft.voters import VoterSet, encode_voters
 
 
 def encode_initial_voters(voters: VoterSet) -> bytes:
@@ -54,6 +54,36 @@ def encode_initial_voters(voters: VoterSet) -> bytes:
     the cluster.
     """
     return encode_file(encode_voters(voters))
+
+
+def segment_path(directory: str, *, sequence: int, base_offset: int) -> str:
+    return f"{directory}/log-{sequence:010}-{base_offset:020}"
+
+
+def encode_entries(entries: Sequence[Entry], *, durable_end_offset: int) -> list[Buffer]:
+    """Returns the frames of a segment for these entries, which must be complete batches."""
+    buffers: list[Buffer] = []
+    batch: list[Entry] = []
+    for entry in entries:
+        batch.append(entry)
+        if entry.ends_batch:
+            first = batch[0]
+            buffers += encode_frame([durable_end_offset, first.offset, first.epoch, int(first.kind), [member.data for member in batch]])
+            batch.clear()
+    assert not batch, "a batch is written as a whole"
+    return buffers
+
+
+def encode_snapshot(snapshot: Snapshot, *, first_sequence: int) -> bytes:
+    return encode_file(snapshot.end_offset, snapshot.epoch, first_sequence, snapshot.data, snapshot.voters)
+
+
+def write_whole_log(disk: Disk, directory: str, source: Inspection, *, sequence: int) -> str:
+    """Durably writes the readable entries as one segment, which overrides all earlier ones. Returns its path."""
+    log = source.log
+    path = segment_path(directory, sequence=sequence, base_offset=log.start_offset)
+    disk.replace_file(path, b"".join(encode_entries(log.entries, durable_end_offset=log.end_offset)))
+    return path
 
 
 @attrs.frozen(kw_only=True)
@@ -67,7 +97,7 @@ class LoadedState:
     truncated_bytes: int
     initial_voters: VoterSet | None = None
     """The voter set that the node was formatted with. None if the static voter set applies."""
-    is_rejoining: bool = False
+    distrust: Distrust | None = None
 
 
 @attrs.define(eq=False, kw_only=True)
@@ -100,143 +130,99 @@ class RaftStore:
         self._pending_syncs: dict[str, None] = {}
         self._pending_deletes: list[str] = []
         self._begun_end_offset = 0
-        self._begun_sequence = 0
+        self._begun_sequence: int | None = 0
+        """The last segment that the `Persist` in flight covers, or None if it must not be followed by a checkpoint."""
         self._begun_deletes: list[str] = []
         self.written = 0
         """The number of writes so far. A barrier remembers this number to identify the writes that it waits for."""
         self.durable_writes = 0
         """The number of writes that are durable."""
         self._begun = 0
+        self._distrusted: Inspection | None = None
+        """The files of a rejoining node as it found them, until it first changes its log."""
 
     # -- startup
 
     def load(self) -> LoadedState:
-        """Loads all files and discards a torn tail.
-
-        Raises `CorruptRecord` if durable data is missing (`LostVote` if that is only the vote), and `NewerFormat` if a newer release wrote
-        the files. No file is changed in either case.
-        """
-        self._disk.make_dir(self._directory)
-        names = self._disk.list_dir(self._directory)
-        checkpoint = read_checkpoint(self._disk, self._directory)
-        vote = self._load_vote()
-        initial_voters = self.load_initial_voters()
-        snapshot, first_sequence = self._load_snapshot() if "snapshot" in names else (None, 0)
-        start_offset, start_epoch = (snapshot.end_offset, snapshot.epoch) if snapshot is not None else (0, 0)
-        files = sorted((_segment_file(self._directory, name) for name in names if name.startswith("log-")), key=lambda file: file.sequence)
-        self._next_sequence = max([first_sequence, *(file.sequence for file in files)], default=0) + 1
-        live_files = [file for file in files if file.sequence >= first_sequence]
-        self._pending_deletes = [file.path for file in files if file.sequence < first_sequence]
-        recovered = recover_log(self._disk, live_files, start_offset=start_offset, start_epoch=start_epoch)
-        if checkpoint is not None:
-            require_checkpointed_log(self._directory, recovered, checkpoint, first_sequence=first_sequence)
-        # A crash during the first start can leave entries without a vote, but only before the first fsync.
-        has_run = checkpoint is not None or snapshot is not None or recovered.has_been_synced
-        if vote is None and (has_run or "vote" in names):
-            raise LostVote(f"{self._directory}/vote is {'damaged' if 'vote' in names else 'missing'}")
-        epoch, voted_for = vote or (0, None)
-        if checkpoint is not None and epoch < checkpoint.epoch:
-            raise LostVote(f"{self._directory}/vote has epoch {epoch}, but epoch {checkpoint.epoch} was durable")
-        self.durable_vote = self._begun_vote = (epoch, voted_for)
-        self._segments = [_Segment(sequence=file.sequence, path=file.path, end_offset=end) for file, end in recovered.segments]
-        self._end_offset = start_offset + len(recovered.entries)
-        self._durable_end_offset = start_offset
+        """Loads what is readable. Raises `NewerFormat`, without changing any file, if a newer release wrote the files."""
+        disk, directory = self._disk, self._directory
+        disk.make_dir(directory)
+        found = inspect_files(disk, directory)
+        if found.set_aside_names:
+            for name in found.set_aside_names:
+                disk.rename(f"{directory}/{SET_ASIDE_PREFIX}{name}", f"{directory}/{name}")
+            found = inspect_files(disk, directory)
+        log = found.log
+        self._next_sequence = found.next_sequence
+        self._pending_deletes = list(found.obsolete_paths)
+        self.durable_vote = self._begun_vote = self._written_vote = (found.epoch, found.voted_for)
+        self._segments = [_Segment(sequence=file.sequence, path=file.path, end_offset=end) for file, end in log.segments]
+        self._end_offset = log.end_offset
+        self._durable_end_offset = log.start_offset
         self._pending_syncs = {segment.path: None for segment in self._segments}
-        last_epoch = recovered.entries[-1].epoch if recovered.entries else start_epoch
-        if last_epoch > epoch:
-            epoch, voted_for = last_epoch, None
-        self.write_vote(epoch, voted_for)
+        if found.distrust is None:
+            self.write_vote(found.epoch, found.voted_for)
+            disk.delete(f"{directory}/{REJOINING_FILE}")  # It is empty, or the files were put back.
+        else:
+            self._distrusted = found
+            disk.replace_file(f"{directory}/{REJOINING_FILE}", encode_distrust(found.distrust))
+            self.written += 1  # The segments still need their fsync.
         return LoadedState(
-            epoch=epoch,
-            voted_for=voted_for,
-            snapshot=snapshot,
-            entries=tuple(recovered.entries),
-            truncated_bytes=recovered.truncated_bytes,
-            initial_voters=initial_voters,
-            is_rejoining=REJOINING_FILE in names and bool(self._disk.read_file(f"{self._directory}/{REJOINING_FILE}")),
+            epoch=found.epoch,
+            voted_for=found.voted_for,
+            snapshot=found.snapshot,
+            entries=tuple(log.entries),
+            truncated_bytes=0 if log.loss else log.truncated_bytes,
+            initial_voters=found.initial_voters,
+            distrust=found.distrust,
         )
 
-    def load_initial_voters(self) -> VoterSet | None:
-        """Returns the voter set that the node was formatted with, if any.
-
-        If the file is corrupt and the node has run before, the set is empty. The node then learns the voters from a log.
-        """
-        if not self._disk.exists(f"{self._directory}/{INITIAL_VOTERS_FILE}"):
-            return None
-        try:
-            encoded, *_ = self._fields_of(INITIAL_VOTERS_FILE)
-        except CorruptRecord:
-            if self._load_vote() is None:
-                raise
-            return {}
-        return decode_voters(encoded)
-
-    def _load_vote(self) -> tuple[int, NodeId | None] | None:
-        """Returns the epoch and the vote, or None if the file is missing or corrupt."""
-        if not self._disk.exists(f"{self._directory}/vote"):
-            return None
-        try:
-            epoch, voted_for, *_ = self._fields_of("vote")
-        except CorruptRecord:
-            return None
-        return epoch, None if voted_for is None else NodeId(voted_for)
-
-    def _load_snapshot(self) -> tuple[Snapshot, int]:
-        end_offset, epoch, first_sequence, data, *later = self._fields_of("snapshot")
-        return Snapshot(end_offset=end_offset, epoch=epoch, data=data, voters=later[0] if later else b""), first_sequence
-
-    def _fields_of(self, name: str) -> list[Any]:
-        path = f"{self._directory}/{name}"
-        return decode_file(path, self._disk.read_file(path))
-
-    def prepare_rejoining(self, damage: CorruptRecord) -> None:
-        """Makes the files loadable after `load` has raised `damage`. The node will then be rejoining.
-
-        A damaged log is set aside as a whole, because the leader has a complete one. Each step is durable before the next, so a crash in
-        between leaves a node that is rejoining or that finds the damage again.
-        """
-        disk, directory = self._disk, self._directory
-        disk.replace_file(f"{directory}/{REJOINING_FILE}", f"{damage}\n".encode())
-        is_log_damaged = not isinstance(damage, LostVote)
-        if is_log_damaged:
-            for name in disk.list_dir(directory):
-                if name == "snapshot" or name.startswith("log-"):
-                    disk.rename(f"{directory}/{name}", f"{directory}/{DAMAGED_PREFIX}{name}")
-        checkpoint = read_checkpoint(disk, directory)
-        epoch, _ = self._load_vote() or (0, None)
-        epoch = max(epoch, checkpoint.epoch if checkpoint is not None else 0)
-        disk.replace_file(f"{directory}/vote", encode_file(epoch, None))  # This also makes the renames durable.
-        if is_log_damaged:
-            disk.replace_file(checkpoint_path(directory), encode_checkpoint(Checkpoint(epoch=epoch, sequence=0, end_offset=0)))
-
-    # -- writes
+    # -- rejoining
 
     def end_rejoining(self) -> None:
         """Empties the marker before deleting it, because a power failure could undo a plain deletion."""
+        self._adopt_readable_log()
         self._replace(REJOINING_FILE, b"")
         self._pending_deletes.append(f"{self._directory}/{REJOINING_FILE}")
 
+    def _adopt_readable_log(self) -> None:
+        """Makes the readable log the node's whole log, before a rejoining node first changes it. This blocks on the disk."""
+        found, self._distrusted = self._distrusted, None
+        if found is None:
+            return
+        self._bind_distrust(found)
+        if found.log.loss:
+            path = write_whole_log(self._disk, self._directory, found, sequence=self._next_sequence)
+            for segment in self._segments:
+                segment.end_offset = found.log.start_offset
+            self._segments.append(_Segment(sequence=self._next_sequence, path=path, end_offset=found.log.end_offset))
+            self._next_sequence += 1
+        checkpoint = Checkpoint(epoch=found.epoch, sequence=0, end_offset=0)
+        self._disk.replace_file(checkpoint_path(self._directory), encode_checkpoint(checkpoint))
+        self.write_vote(*self._written_vote)
+
+    def _bind_distrust(self, found: Inspection) -> None:
+        """Makes the distrust durable, before a write removes its evidence. This blocks on the disk."""
+        assert found.distrust is not None
+        self._disk.replace_file(f"{self._directory}/{REJOINING_FILE}", encode_distrust(attrs.evolve(found.distrust, is_binding=True)))
+
+    # -- writes
+
     def write_vote(self, epoch: int, voted_for: NodeId | None) -> None:
+        if self._distrusted is not None and self._distrusted.is_vote_lost:
+            self._bind_distrust(self._distrusted)
+            self._distrusted = attrs.evolve(self._distrusted, is_vote_lost=False)
         self._written_vote = (epoch, voted_for)
-        self._replace("vote", encode_file(epoch, voted_for))
+        self._replace(VOTE_FILE, encode_file(epoch, voted_for))
 
     def write_entries(self, start_offset: int, entries: Sequence[Entry]) -> None:
         """Truncates the log to `start_offset` and appends the entries, which must be complete batches."""
+        self._adopt_readable_log()
         if start_offset != self._end_offset or not self._segments or self._segments[-1].file is None:
             self._begin_segment(start_offset)
         segment = self._segments[-1]
         assert segment.file is not None
-        buffers: list[Buffer] = []
-        batch: list[Entry] = []
-        for entry in entries:
-            batch.append(entry)
-            if entry.ends_batch:
-                first = batch[0]
-                records = [member.data for member in batch]
-                buffers += encode_frame([self._durable_end_offset, first.offset, first.epoch, int(first.kind), records])
-                batch.clear()
-        assert not batch, "a batch is written as a whole"
-        segment.file.append(buffers)
+        segment.file.append(encode_entries(entries, durable_end_offset=self._durable_end_offset))
         self._end_offset = segment.end_offset = start_offset + len(entries)
         self._pending_syncs[segment.path] = None
         self.written += 1
@@ -247,7 +233,7 @@ class RaftStore:
         self._durable_end_offset = min(self._durable_end_offset, base_offset)
         self._begun_end_offset = min(self._begun_end_offset, base_offset)
         self._close_last_segment()
-        path = f"{self._directory}/log-{self._next_sequence:010}-{base_offset:020}"
+        path = segment_path(self._directory, sequence=self._next_sequence, base_offset=base_offset)
         file = self._disk.open(path, create=True)
         self._segments.append(_Segment(sequence=self._next_sequence, path=path, end_offset=base_offset, file=file))
         self._next_sequence += 1
@@ -259,12 +245,12 @@ class RaftStore:
 
     def write_snapshot(self, snapshot: Snapshot, *, reset: bool) -> None:
         """Writes the snapshot and schedules the deletion of the segments that it fully covers, or of all segments with `reset`."""
+        self._adopt_readable_log()
         self._close_last_segment()
         obsolete = [segment for segment in self._segments if reset or segment.end_offset <= snapshot.end_offset]
         self._segments = [segment for segment in self._segments if not (reset or segment.end_offset <= snapshot.end_offset)]
         first_sequence = self._segments[0].sequence if self._segments else self._next_sequence
-        fields = (snapshot.end_offset, snapshot.epoch, first_sequence, snapshot.data, snapshot.voters)
-        self._replace("snapshot", encode_file(*fields))
+        self._replace(SNAPSHOT_FILE, encode_snapshot(snapshot, first_sequence=first_sequence))
         for segment in obsolete:
             self._pending_syncs.pop(segment.path, None)
             self._pending_deletes.append(segment.path)
@@ -300,7 +286,8 @@ class RaftStore:
         writes, syncs = tuple(self._pending_writes.values()), tuple(self._pending_syncs)
         self._begun, self._begun_end_offset, self._begun_deletes = self.written, self._end_offset, self._pending_deletes
         self._begun_vote = self._written_vote
-        self._begun_sequence = self._segments[-1].sequence if self._segments else 0
+        last_sequence = self._segments[-1].sequence if self._segments else 0
+        self._begun_sequence = last_sequence if self._distrusted is None else None
         self._pending_writes, self._pending_syncs, self._pending_deletes = {}, {}, []
         return writes, syncs
 
@@ -308,13 +295,9 @@ class RaftStore:
         """Records that the `Persist` in flight has completed, writes a checkpoint, and deletes the files that it made obsolete."""
         self.durable_writes, self.durable_vote = self._begun, self._begun_vote
         self._durable_end_offset = max(self._durable_end_offset, self._begun_end_offset)
-        checkpoint = Checkpoint(epoch=self.durable_vote[0], sequence=self._begun_sequence, end_offset=self._begun_end_offset)
-        append_checkpoint(self._disk, self._directory, checkpoint)
+        if self._begun_sequence is not None:
+            checkpoint = Checkpoint(epoch=self.durable_vote[0], sequence=self._begun_sequence, end_offset=self._begun_end_offset)
+            append_checkpoint(self._disk, self._directory, checkpoint)
         for path in self._begun_deletes:
             self._disk.delete(path)
         self._begun_deletes = []
-
-
-def _segment_file(directory: str, name: str) -> SegmentFile:
-    _, sequence, base_offset = name.split("-")
-    return SegmentFile(path=f"{directory}/{name}", sequence=int(sequence), base_offset=int(base_offset))

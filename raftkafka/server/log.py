@@ -30,6 +30,8 @@ WARNINGS = frozenset(
         "replicas-offline",
         "replicas-incomplete",
         "metadata-log-damaged",
+        "metadata-log-copied",
+        "metadata-log-incomplete",
         "rejoining-quorum",
     )
 )

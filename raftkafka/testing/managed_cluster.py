@@ -26,6 +26,7 @@ from raftkafka.cluster.faults.network_faults import link_faults
 from raftkafka.cluster.faults.plans import plan_for_running_cluster, scenario_plan
 from raftkafka.cluster.fork_server import ForkServer, preload_client
 from raftkafka.cluster.layout import ClusterError, ClusterLayout
+from raftkafka.cluster.metadata_damage import QuorumDamage, can_elect_leader, quorum_damage, rejoining_explanation
 from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.ports import Reservation
 from raftkafka.cluster.securing import allow_user, is_secured, security_of
@@ -269,7 +270,17 @@ class ManagedCluster:
         layout, nodes = self._open_nodes.layout, [node for node in self._open_nodes.running() if node.node_id not in self._silent]
         if not layout.formed:
             nodes = list(layout.nodes)  # At the first start, a node that has exited already is a failure too.
-        if len(nodes) > len(layout.nodes) // 2 and not self._open_nodes.wait_until_ready(nodes, timeout_s=READY_TIMEOUT_S):
+        if len(nodes) <= len(layout.nodes) // 2:
+            return
+
+        def is_possible() -> bool:
+            return quorum_damage(layout) == QuorumDamage() or can_elect_leader(layout, nodes)
+
+        if self._open_nodes.wait_until_ready(nodes, timeout_s=READY_TIMEOUT_S, is_possible=is_possible):
+            return
+        if (damage := quorum_damage(layout)).plan is not None:
+            raise ClusterError(f"the controllers cannot elect a leader.\n{rejoining_explanation(layout, damage)}")
+        if is_possible():  # A rejoining voter may need a node that the test starts next.
             end_of_log = log_files.read_tail(nodes[0].log_path, 2000).decode(errors="replace")
             raise ClusterError(f"the cluster is not ready after {READY_TIMEOUT_S:.0f} s. Node {nodes[0].node_id} logged:\n{end_of_log}")
 

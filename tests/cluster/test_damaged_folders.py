@@ -27,7 +27,7 @@ from tests.cluster.local_folder import LocalFolder, local_folder
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 
 METADATA = "node1/data/__cluster_metadata-0"
-LOST = "the metadata log of node 1 was deleted"
+LOST = "The metadata log of node 1 was deleted"
 CAUSES = {
     "cluster.json": "",
     "security": "",

@@ -27,7 +27,7 @@ def test_voter_rejoins_after_losing_its_vote_and_then_the_end_of_its_log() -> No
         os.truncate(segment, segment.stat().st_size // 2)
         cluster.start(1)
         wait_until(lambda: cluster.log_of(1).count("rejoined-quorum") == 2, what="node 1 rejoins without its log")
-        assert (directory / f"damaged-{segment.name}").exists()
+        assert segment.exists()
 
         cluster.kill(2)
         cluster.create_topic("after", partitions=1, replication_factor=2)

@@ -12,9 +12,14 @@ from raftkafka.cluster.node_files import write_node_files
 from raftkafka.cluster.replica_damage import damaged_replicas_report
 from raftkafka.cluster.start_checks import require_usable_files
 from raftkafka.cluster.status import status_of
-from raftkafka.raft.checkpoint import CHECKPOINT_FILE, Checkpoint, encode_checkpoint
+from raftkafka.raft.checkpoint import CHECKPOINT_FILE, Checkpoint, append_checkpoint, encode_checkpoint
+from raftkafka.raft.frames import encode_file
+from raftkafka.raft.messages import Entry, EntryKind
+from raftkafka.raft.store import RaftStore, encode_entries
+from raftkafka.server.disk import PosixDisk
 
 CHECKPOINT = encode_checkpoint(Checkpoint(epoch=1, sequence=1, end_offset=9))
+ENTRIES = [Entry(offset, 1, EntryKind.DATA, b"", True) for offset in range(9)]
 SEGMENT = "log-0000000001-00000000000000000000"
 
 
@@ -25,10 +30,14 @@ def layout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ClusterLayout:
     layout = new_layout(name="dev", node_count=3, first_port=20_092)
     for node in layout.nodes:
         write_node_files(layout, node)
-        metadata_file(node, SEGMENT).touch()
-        metadata_file(node, "vote").touch()
-        (node.data_dir / CHECKPOINT_FILE).write_bytes(CHECKPOINT)
+        write_log(node, 9)
+        metadata_file(node, "vote").write_bytes(encode_file(1, None))
+        append_checkpoint(PosixDisk(str(node.data_dir)), "__cluster_metadata-0", Checkpoint(epoch=1, sequence=1, end_offset=9))
     return attrs.evolve(layout, formed=True)
+
+
+def write_log(node: NodeLayout, end_offset: int) -> None:
+    metadata_file(node, SEGMENT).write_bytes(b"".join(encode_entries(ENTRIES[:end_offset], durable_end_offset=0)))
 
 
 def metadata_file(node: NodeLayout, name: str) -> Path:
@@ -52,26 +61,40 @@ def test_node_without_a_metadata_log_starts_only_if_its_checkpoint_reveals_that(
     assert "force" not in str(error.value).lower()
 
 
-@pytest.mark.parametrize("other_is_rejoining", [False, True])
-def test_node_without_a_metadata_log_needs_an_intact_majority(layout: ClusterLayout, other_is_rejoining: bool) -> None:
-    metadata_file(layout.node(2), SEGMENT).unlink()
-    if other_is_rejoining:
-        metadata_file(layout.node(3), "rejoining").write_text("vote is missing\n")
-    else:
-        metadata_file(layout.node(3), SEGMENT).unlink()
-    with pytest.raises(ClusterError, match=r"node 2, 3 was deleted.*cannot form a majority again. Copy the log of an intact voter"):
+def test_nodes_without_a_metadata_log_start_only_if_another_voter_has_all_their_entries(layout: ClusterLayout) -> None:
+    for node_id in (2, 3):
+        metadata_file(layout.node(node_id), SEGMENT).unlink()
+    require_usable_files(layout, layout.nodes)
+
+    write_log(layout.node(1), 7)
+    with pytest.raises(ClusterError, match=r"(?s)node 3 was deleted.*recover-quorum` .* log of node 1.*offset 7 on \(at least 2 entries"):
+        require_usable_files(layout, [layout.node(2)])
+
+    metadata_file(layout.node(1), SEGMENT).unlink()
+    with pytest.raises(ClusterError, match=r"No voter has a readable metadata log.*clean` deletes the cluster"):
         require_usable_files(layout, [layout.node(2)])
 
 
-def test_status_starts_the_intact_voters_first_or_says_that_they_are_too_few(layout: ClusterLayout) -> None:
-    metadata_file(layout.node(1), "rejoining").write_text("vote is missing\n")
-    metadata_file(layout.node(2), "rejoining").touch()  # A node empties the file when it has rejoined.
-    text = status_of(layout).text
-    assert "The metadata log of node 1 is damaged: vote is missing\n" in text
-    assert [line[-1] for line in text.partition("Run:\n")[2].splitlines()] == ["2", "3", "1"]
+def test_status_gives_one_command_and_forgets_damage_that_was_undone(layout: ClusterLayout) -> None:
+    def status() -> tuple[str, list[str]]:
+        explanation, _, commands = status_of(layout).text.partition("Run:\n")
+        return explanation, [line.split()[-1] for line in commands.splitlines()]
 
-    metadata_file(layout.node(2), "rejoining").write_text("vote is damaged\n")
-    assert "The intact voters are not a majority" in status_of(layout).text
+    for node in layout.nodes[:2]:
+        write_log(node, 5)
+        RaftStore(PosixDisk(str(node.data_dir)), "__cluster_metadata-0").load()
+    explanation, commands = status()
+    assert "The metadata log of node 1 is damaged: the log ends at offset 5, but was durable up to offset 9\n" in explanation
+    assert commands in (["cluster"], ["up"])
+
+    write_log(layout.node(3), 8)
+    explanation, commands = status()
+    assert explanation.count("This loses the metadata changes from offset 8 on (at least 1 entry)") == 1
+    assert commands == ["recover-quorum"]
+
+    for node in layout.nodes:
+        write_log(node, 9)
+    assert "damaged" not in status()[0]
 
 
 def test_report_names_the_damaged_replicas_of_the_current_process(layout: ClusterLayout) -> None:

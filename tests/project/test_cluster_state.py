@@ -145,9 +145,14 @@ def test_topic_is_not_restored_while_a_node_cannot_start() -> None:
     assert recovery_steps(scene.snapshot()) == [Step("start", 1)]
 
 
-def test_no_start_is_advised_if_the_intact_voters_are_too_few() -> None:
-    snapshot = attrs.evolve(HEALTHY.kill(1, 2), findings=FolderFindings(rejoining=(1, 2))).snapshot()
-    assert recovery_steps(snapshot) == restart_steps(snapshot) == []
+def test_one_command_is_advised_if_the_intact_voters_are_too_few() -> None:
+    def steps(findings: FolderFindings) -> list[Step]:
+        snapshot = attrs.evolve(HEALTHY.kill(1, 2), findings=findings).snapshot()
+        return [*recovery_steps(snapshot), *restart_steps(snapshot)]
+
+    assert steps(FolderFindings(rejoining=(1, 2))) == [Step("cluster")]
+    assert steps(FolderFindings(rejoining=(1, 2), needs_consent=True)) == [Step("recover-quorum")]
+    assert steps(FolderFindings(rejoining=(1, 2), needs_consent=True, has_readable_metadata=False)) == []
 
 
 def test_node_with_an_offline_log_is_restarted_after_the_other_nodes_have_returned() -> None:

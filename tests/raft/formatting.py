@@ -34,6 +34,8 @@ def format_message(message: RaftMessage) -> str:
             kind = "pre-vote" if message.pre_vote else "vote"
             transfer = " (leadership transfer)" if message.transfer else ""
             return f"{kind} request{transfer}, epoch {message.epoch}; log ends at {message.end_offset} in epoch {message.last_epoch}"
+        case VoteResponse(granted_while_rejoining=True):
+            return format_message(attrs.evolve(message, granted=True, granted_while_rejoining=False)) + "; rejoining"
         case VoteResponse(granted=True):
             return f"pre-vote granted, epoch {message.request_epoch}" if message.pre_vote else f"vote granted, epoch {message.epoch}"
         case VoteResponse():

@@ -17,7 +17,6 @@ import attrs
 import msgpack
 
 from raftkafka.base.disk import FileWrite, Persist
-from raftkafka.base.errors import CorruptRecord
 from raftkafka.base.ids import NodeId
 from raftkafka.raft.codec import decode_message, encode_message
 from raftkafka.raft.driver import RaftDriver
@@ -323,12 +322,7 @@ class ScriptCluster:
         for contact in self.members if not self.voters else ():
             if contact != member.node_id:
                 member.driver.add_contact(contact)
-        try:
-            member.driver.start(self.now_ms)
-        except CorruptRecord as error:
-            member.driver = None
-            self.out.append(f"{member.node_id}   does not start: {error}")
-            return
+        member.driver.start(self.now_ms)
         self._process_effects(member)
 
     def _process_effects(self, member: ScriptNode) -> None:

@@ -150,42 +150,6 @@ def test_sole_voter_without_its_vote_leads_a_new_epoch() -> None:
     assert cluster.members[NodeId(1)].values == ["a"]
 
 
-def test_sole_voter_without_its_log_stops_until_a_backup_is_restored() -> None:
-    cluster = started("cluster 1; propose 1 a; kill 1")
-    disk = cluster.disk(1)
-    backup = {path: disk.read_file(path) for path in disk.files_in("raft")}
-    cluster.do("start 1; propose 1 b; kill 1")
-    disk.remove_externally("raft")
-    assert "Restore raft from a backup" in cluster.do("start 1")
-
-    for path, data in backup.items():
-        disk.replace_file(path, data)
-    assert "delete quorum-checkpoint" in cluster.do("start 1")
-    disk.delete("quorum-checkpoint")
-    cluster.do("start 1")
-    assert cluster.members[NodeId(1)].values == ["a"]
-
-
-def test_quorum_of_two_recovers_from_a_copy_of_the_intact_voter() -> None:
-    cluster = started("cluster 2; elect 1; propose 1 a; deliver; kill 1 2; remove 2 log; start 1 2; live 10000")
-    assert cluster.state(2).is_rejoining
-    cluster.do("kill 1 2")
-    intact, damaged = cluster.disk(1), cluster.disk(2)
-    damaged.delete("raft")
-    damaged.delete("quorum-checkpoint")
-    damaged.make_dir("raft")
-    for path in intact.files_in("raft"):
-        damaged.replace_file(path, intact.read_file(path))
-    cluster.do("start 1 2; live 10000")
-    assert [member.values for member in cluster.members.values()] == [["a"]] * 2
-
-
-def test_quorum_without_any_vote_file_recovers_when_the_markers_are_deleted() -> None:
-    cluster = started("cluster 3; elect 1; propose 1 a; deliver; kill 1 2 3; remove 1 vote; remove 2 vote; remove 3 vote; start 1 2 3")
-    cluster.do("live 5000; kill 1 2 3; remove 1 rejoining; remove 2 rejoining; remove 3 rejoining; start 1 2 3; live 5000")
-    assert [member.values for member in cluster.members.values()] == [["a"]] * 3
-
-
 @pytest.mark.parametrize("seed", range(10))
 def test_crash_during_the_first_start_is_not_damage(seed: int) -> None:
     """The node has written the leader's first entry, and none of its files is durable yet."""

@@ -10,11 +10,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from raftkafka.base.disk import Persist
-from raftkafka.base.errors import CorruptRecord
 from raftkafka.base.formats import NewerFormat
 from raftkafka.base.ids import NodeId
 from raftkafka.raft.effects import Snapshot
 from raftkafka.raft.frames import encode_frame
+from raftkafka.raft.inspection import Distrust
 from raftkafka.raft.log import RaftLog
 from raftkafka.raft.messages import Entry, EntryKind
 from raftkafka.raft.store import RaftStore
@@ -90,6 +90,7 @@ def test_recovery_keeps_durable_entries_and_a_prefix_of_the_rest(seed: int) -> N
                 disk.crash(rng)
                 loaded = RaftStore(disk, "raft").load()
                 survived = list(loaded.entries)
+                assert loaded.distrust is None
                 assert survived[: len(durable)] == durable
                 assert (loaded.snapshot.end_offset if loaded.snapshot else 0) == log.start_offset
                 log = RaftLog(start_offset=log.start_offset, start_epoch=log.start_epoch, entries=survived)
@@ -123,6 +124,7 @@ def test_full_disk_loses_no_durable_data(seed: int) -> None:
         else:
             disk.crash(rng)
         loaded = RaftStore(disk, "raft").load()
+        assert loaded.distrust is None
         assert (loaded.snapshot.end_offset if loaded.snapshot else 0) == start
         assert list(loaded.entries)[: durable - start] == [entry for at in range(start, durable) for entry in batch(at, 1)]
         disk.capacity_bytes = None
@@ -158,8 +160,7 @@ def test_corrupt_vote_file_is_reported() -> None:
     disk = SimDisk()
     opened(disk)
     disk.flip_bit("raft/vote", 18)
-    with pytest.raises(CorruptRecord, match="raft/vote"):
-        RaftStore(disk, "raft").load()
+    assert RaftStore(disk, "raft").load().distrust == Distrust(reason="raft/vote is damaged")
 
 
 NEWER = "raft/{} was written by a newer version of raftkafka"
@@ -202,7 +203,7 @@ def test_segment_from_newer_release_is_not_treated_as_torn_tail(frame: bytes, wo
 
 @given(st.data())
 def test_flipped_bit_in_durable_entry_is_reported(data: st.DataObject) -> None:
-    """Recovery fails if any bit flips in a frame that a later frame records as durable."""
+    """Recovery reports a loss if any bit flips in a frame that a later frame records as durable."""
     disk = SimDisk()
     store = opened(disk)
     for offset in range(4):
@@ -212,8 +213,8 @@ def test_flipped_bit_in_durable_entry_is_reported(data: st.DataObject) -> None:
     path = segment_path(disk)
     last_frame = disk.read_file(path).rfind(b"RKf1")
     disk.flip_bit(path, data.draw(st.integers(0, last_frame - 1)), data.draw(st.integers(0, 7)))
-    with pytest.raises(CorruptRecord):
-        RaftStore(disk, "raft").load()
+    distrust = RaftStore(disk, "raft").load().distrust
+    assert distrust is not None and distrust.required_end_offset == 4
 
 
 def test_frames_after_a_non_durable_gap_are_a_torn_tail() -> None:

@@ -70,7 +70,8 @@ class RaftChecker:
             history.last_change,
         )
         view = before = self._view
-        if view is None or fields != view:  # Most steps change nothing, and a plain tuple is cheaper to build.
+        # Most steps change nothing, and a plain tuple is cheaper to build.
+        if view is None or fields != view or self._was_rejoining != state.is_rejoining:
             view = self._view = RaftView(*fields)
             self._changed(before, view, now_ms)
         self._was_rejoining = state.is_rejoining

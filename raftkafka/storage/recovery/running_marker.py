@@ -65,6 +65,12 @@ class _Marker:
     stamps: Mapping[str, list[int]] | None = None
 
 
+def mark_as_copy(disk: Disk, log_directory: str) -> None:
+    """Makes the next process treat a log directory like a copy of a running node. Raises `DiskError`."""
+    stored = {"version": VERSION, "boot": "", "brokerEpoch": NOTHING_KNOWN, "copy": True}
+    disk.replace_file(f"{log_directory}/{RUNNING_FILE}", json.dumps(stored).encode())
+
+
 class RunningMarker:
     """The marker in all log directories of a node."""
 

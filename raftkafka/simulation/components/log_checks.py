@@ -104,7 +104,7 @@ def _check_records(present: dict[int, ModelRecord], model: LogModel, *, tombston
 
 def _check_epochs(log: PartitionLog, model: LogModel) -> None:
     """Checks the response that a follower gets for each leader epoch with records."""
-    ends = {batch.leader_epoch: batch.next_offset for batch in model.batches if batch.next_offset > model.deleted_end}
+    ends = {batch.leader_epoch: batch.next_offset for batch in model.batches if batch.base_offset >= model.deleted_end}
     starts = {batch.leader_epoch: batch.base_offset for batch in reversed(model.batches)}
     for epoch, end_offset in ends.items():
         next_start = min((start for later, start in starts.items() if later > epoch), default=model.end_offset)

@@ -98,6 +98,8 @@ class LogModel:
         self.start_offset = self.end_offset = self.high_watermark = 0
         self.cleanable_end = 0
         """The offset below which the cleaner was allowed to remove records."""
+        self.trusted_end = 0
+        """The highest high watermark that the cleaner has seen. It may have acted on every marker below it."""
         self.deleted_end = 0
         """The highest log start offset so far. A crash may restore a lower one."""
         self.forgettable_end = 0
@@ -138,7 +140,7 @@ class LogModel:
         """Forgets everything, and continues with an empty log at this offset."""
         self.return_to(None, end_offset=offset)
         self.start_offset = self.high_watermark = self.replicated_end = offset
-        self.cleanable_end = self.deleted_end = self.forgettable_end = 0
+        self.cleanable_end = self.trusted_end = self.deleted_end = self.forgettable_end = 0
         self.expired_ends.clear()
 
     def advance_start(self, offset: int) -> None:
@@ -155,16 +157,20 @@ class LogModel:
 
     def last_stable_offset(self) -> int:
         """Returns the first offset of the oldest transaction without a marker below the high watermark."""
-        return self._stable_offset(first_known_batch=0, first_known_marker=self.high_watermark)
+        unstable = [each for each in self.transactions if each.marker_offset is None or each.marker_offset >= self.high_watermark]
+        return self._stable_offset([each.first_offset for each in unstable])
 
     def highest_stable_offset(self, snapshot_end_offset: int) -> int:
         """Returns the last stable offset of a log that has forgotten all that it may. A producer snapshot omits ended transactions."""
         first_known_marker = max(self.high_watermark, self.replicated_end, snapshot_end_offset)
-        return self._stable_offset(first_known_batch=self.forgettable_end, first_known_marker=first_known_marker)
+        unstable = [
+            each
+            for each in self.transactions
+            if each.marker_offset is None or each.marker_offset >= max(first_known_marker, self.expired_ends.get(each.producer_id, 0))
+        ]
+        return self._stable_offset([offset for each in unstable if (offset := each.first_offset_from(self.forgettable_end)) is not None])
 
-    def _stable_offset(self, *, first_known_batch: int, first_known_marker: int) -> int:
-        unstable = [each for each in self.transactions if each.marker_offset is None or each.marker_offset >= first_known_marker]
-        offsets = [offset for each in unstable if (offset := each.first_offset_from(first_known_batch)) is not None]
+    def _stable_offset(self, offsets: list[int]) -> int:
         return min(max(min(offsets, default=self.high_watermark), self.start_offset), self.high_watermark)
 
     def is_aborted(self, batch: ModelBatch) -> bool:

@@ -299,7 +299,7 @@ class LogSearch:
     def _truncate(self) -> None:
         """Truncates above the high watermark, or sometimes below it as after an unclean election."""
         model = self._model
-        lowest = max(model.deleted_end, model.start_offset, model.cleanable_end) + 1
+        lowest = max(model.deleted_end, model.start_offset, model.cleanable_end, model.trusted_end - 1) + 1
         if self._walk.chance(0.7):
             lowest = max(lowest, model.high_watermark)
         ends = [batch for batch in model.batches if batch.next_offset >= lowest]
@@ -383,6 +383,7 @@ class LogSearch:
         if self._config.compact:
             stable = model.highest_stable_offset(log.producers.snapshot_end_offset)
             model.cleanable_end = max(model.cleanable_end, min(stable, log.segments.active.base_offset))
+            model.trusted_end = max(model.trusted_end, model.high_watermark if model.cleanable_end else 0)
         idle_ms = {each: self._wall_ms - known.last_timestamp for each, known in model.producers.items() if known.transaction is None}
         expired = [each for each in idle_ms if idle_ms[each] >= self._expiration_ms]
         early_ms = 2 * TIMESTAMP_SPREAD_MS if model.cleanable_end else 0  # Compaction may remove the latest record of a batch.
@@ -521,7 +522,8 @@ class LogSearch:
         model.start_offset = log.log_start_offset
         if kept:
             require(headers and kept[-1] in model.batches, "recovery", f"the batch at {kept[-1].base_offset} is lost")
-        if not is_complete and (not headers or log.log_end_offset < model.deleted_end):
-            self._truncate_fully()  # All that is left was deleted before, so a follower would start again at its leader's log start.
+        if not is_complete and (not headers or log.log_end_offset < max(model.deleted_end, model.trusted_end)):
+            # Deletion or compaction has relied on lost batches. A replica would fetch the same ones again, but this search appends others.
+            self._truncate_fully()
         log_checks.check_state(self._log, model)
         self.check_contents()

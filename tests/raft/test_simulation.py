@@ -1,6 +1,7 @@
 """Tests with the Raft-only simulation: the invariants hold, disabling a safety rule is detected, and runs are deterministic.
 
-`python -m tests.raft.simulation [changing | wiping] SEED` prints the trace of one seed. Set RAFT_SEEDS=1000 to run more seeds here.
+`python -m raftkafka.simulation.components.raft.simulation [changing | wiping] SEED` prints the trace of one seed.
+Set RAFT_SEEDS=1000 to run more seeds here.
 """
 
 from __future__ import annotations
@@ -13,8 +14,8 @@ from typing import Any
 import pytest
 
 from raftkafka.base.rules import Rule
-from tests.raft.invariants import Violation
-from tests.raft.simulation import run_seed
+from raftkafka.simulation.components.raft.invariants import Violation
+from raftkafka.simulation.components.raft.simulation import run_seed
 
 SEEDS = int(os.environ.get("RAFT_SEEDS", "20"))
 QUICK_SEEDS = 2
@@ -80,7 +81,7 @@ def test_disabled_safety_rule_is_detected(rule: Rule) -> None:
 
 @pytest.mark.slow
 def test_the_trace_depends_on_the_seed_alone() -> None:
-    program = "from tests.raft.simulation import run_seed; print(run_seed(3).digest.hexdigest())"
+    program = "from raftkafka.simulation.components.raft.simulation import run_seed; print(run_seed(3).digest.hexdigest())"
     digests = {
         subprocess.run(
             [sys.executable, "-c", program], env={**os.environ, "PYTHONHASHSEED": hash_seed}, capture_output=True, text=True, check=True

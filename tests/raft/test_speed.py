@@ -5,8 +5,8 @@ from __future__ import annotations
 import attrs
 import pytest
 
-from tests.raft.simulation import Simulation
-from tests.raft.swarm import Swarm
+from raftkafka.simulation.components.raft.simulation import Simulation
+from raftkafka.simulation.components.raft.swarm import Swarm
 
 CALM = Swarm(
     voters=3,

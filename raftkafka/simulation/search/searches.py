@@ -12,6 +12,7 @@ import attrs
 
 from raftkafka.base.rules import Rules
 from raftkafka.simulation.components import controller_search, group_search, log_search, transaction_search
+from raftkafka.simulation.components.raft import simulation as raft_simulation
 
 CLUSTER = "cluster"
 """The name of the search of whole clusters, which runs the profile `search`."""
@@ -33,6 +34,7 @@ class Search:
 SEARCHES: Mapping[str, Search] = {
     "log": Search(run=log_search.run_seed, weight=10, seeds_per_job=20),
     "controller": Search(run=controller_search.run_seed, weight=6, seeds_per_job=15),
+    "raft": Search(run=raft_simulation.search_seed, weight=6),
     "groups": Search(run=group_search.run_seed, weight=7, seeds_per_job=20),
     "transactions": Search(run=transaction_search.run_seed, weight=3, seeds_per_job=30),
 }

@@ -13,7 +13,7 @@ from raftkafka.raft.effects import Committed, DriverEffect, LeadershipGained, Se
 from raftkafka.raft.messages import AppendRequest, Entry, VoteRequest, VoteResponse
 from raftkafka.raft.roles import Leader
 from raftkafka.raft.voters import Voter, VoterSet
-from tests.raft.sim_node import Identity, SimNode
+from raftkafka.simulation.components.raft.sim_node import Identity, SimNode
 
 
 class Violation(AssertionError):

@@ -3,8 +3,8 @@
 The network drops, duplicates and reorders messages and can be partitioned. Disks lose writes that are not durable. A run has two phases:
 first faults are injected, then all faults end and the cluster must make progress (liveness). The invariants are checked after every event.
 
-`python -m tests.raft.simulation [changing | wiping] SEED [COUNT]` prints the trace of one seed, or runs COUNT seeds. `changing` adds
-membership changes, and `wiping` also replaces the disks of voters.
+`python -m raftkafka.simulation.components.raft.simulation [changing | wiping] SEED [COUNT]` prints the trace of one seed, or runs COUNT
+seeds. `changing` adds membership changes, and `wiping` also replaces the disks of voters.
 """
 
 from __future__ import annotations
@@ -22,6 +22,8 @@ import xxhash
 from raftkafka.base.disk import Persist
 from raftkafka.base.ids import NodeId
 from raftkafka.base.rules import Rule
+from raftkafka.broker.components import raft_config
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.raft.codec import decode_message, encode_message
 from raftkafka.raft.driver import RaftDriver
 from raftkafka.raft.effects import Committed, DriverEffect, SendMessage, SnapshotLoaded
@@ -30,12 +32,11 @@ from raftkafka.raft.messages import Entry, EntryKind
 from raftkafka.raft.node import NotLeader
 from raftkafka.raft.roles import Leader
 from raftkafka.raft.voters import Voter
+from raftkafka.simulation.components.raft.invariants import Invariants, Violation, require
+from raftkafka.simulation.components.raft.sim_node import SimNode
+from raftkafka.simulation.components.raft.swarm import Swarm
+from raftkafka.simulation.components.raft.wiping import format_disk, has_majority, join_often, wipe_one
 from raftkafka.unsafe_decisions import decisions_without
-from tests.raft.config import RAFT_CONFIG
-from tests.raft.invariants import Invariants, Violation, require
-from tests.raft.sim_node import SimNode
-from tests.raft.swarm import Swarm
-from tests.raft.wiping import format_disk, has_majority, join_often, wipe_one
 
 FAULTS_MS = 8_000
 HEALED_MS = 4_000
@@ -57,7 +58,7 @@ class Simulation:
         self.rng = random.Random(seed)
         self.swarm = swarm or Swarm.draw(self.rng)
         self.config = attrs.evolve(
-            RAFT_CONFIG,
+            raft_config(BrokerSettings()),
             max_append_bytes=self.rng.choice((100, 1_000, 1 << 20)),
             max_in_flight=self.rng.choice((2, 32)),
             snapshot_chunk_bytes=self.rng.choice((2_000, 1 << 19)),
@@ -388,6 +389,12 @@ def run_seed(seed: int, kind: str | None = None, *, disabled_rules: frozenset[Ru
     return simulation
 
 
+def search_seed(seed: int, disabled_rules: frozenset[Rule]) -> None:
+    """Runs one seed of `raftkafka sim-search`, whose seeds take the profiles in turn."""
+    kinds = (None, *SWARMS)
+    run_seed(seed, kinds[seed % len(kinds)], disabled_rules=disabled_rules)
+
+
 def main(arguments: list[str]) -> None:
     kind = arguments.pop(0) if arguments[0] in SWARMS else None
     first, *more = map(int, arguments)
@@ -395,7 +402,7 @@ def main(arguments: list[str]) -> None:
         Simulation(first, swarm=SWARMS[kind](random.Random(first)) if kind is not None else None, trace=print).run()
         return
     wipes = sum(run_seed(seed, kind).wipes for seed in range(first, first + more[0]))
-    print(f"{more[0]} seeds without a violation" + (f", {wipes} disks lost" if wipes else ""))
+    print(f"{more[0]} seeds without a violation" + (f", {wipes} disks lost" if wipes else ""))  # noqa: T201
 
 
 if __name__ == "__main__":

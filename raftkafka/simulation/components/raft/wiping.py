@@ -17,9 +17,9 @@ from raftkafka.raft.node import NotLeader
 from raftkafka.raft.roles import Follower, Leader
 from raftkafka.raft.store import INITIAL_VOTERS_FILE, encode_initial_voters
 from raftkafka.raft.voters import Voter, VoterSet
+from raftkafka.simulation.components.raft.invariants import Invariants
+from raftkafka.simulation.components.raft.sim_node import SimNode
 from raftkafka.simulation.disk import SimDisk
-from tests.raft.invariants import Invariants
-from tests.raft.sim_node import SimNode
 
 JOIN_EVERY_MS = 50
 

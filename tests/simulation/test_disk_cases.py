@@ -1,13 +1,50 @@
-"""Simulated clusters survive what operators do to their disks (`simulation.disk_cases`)."""
+"""Simulated clusters survive what operators do to their disks (`simulation.disk_cases`): a few seeds, and cases that once lost records."""
 
 from __future__ import annotations
 
 import pytest
 
+from raftkafka.simulation.disk_cases.cases import (
+    Backup,
+    Case,
+    Damage,
+    EndTransaction,
+    MoveLeader,
+    Operation,
+    Place,
+    Read,
+    Shutdown,
+    Start,
+    Step,
+    Stop,
+    Wait,
+    WaitUntilHealthy,
+    Write,
+)
 from raftkafka.simulation.disk_cases.draw import draw_case
+from raftkafka.simulation.disk_cases.run import CaseRun
 from raftkafka.simulation.disk_cases.simulated import run_case, run_seed
 
 pytestmark = pytest.mark.slow
+
+NODES = (1, 2, 3)
+COMMIT = (Write(batch_count=1, producer=0), EndTransaction(producer=0, commits=True))
+
+
+def run(*steps: Step, replicas: tuple[int, ...] = NODES, min_isr: int = 1) -> CaseRun:
+    return run_case(Case(seed=1, node_count=3, replicas=replicas, min_isr=min_isr, steps=steps, later_steps=COMMIT))
+
+
+def shut_down(*node_ids: int) -> Stop:
+    return Stop(node_ids=node_ids, shutdown=Shutdown.GRACEFUL)
+
+
+def kill(*node_ids: int) -> Stop:
+    return Stop(node_ids=node_ids, shutdown=Shutdown.KILL)
+
+
+def start(*node_ids: int) -> Start:
+    return Start(node_ids=node_ids)
 
 
 @pytest.mark.parametrize("seed", [5, 7, 10, 18, 23])
@@ -21,3 +58,34 @@ def test_seed_repeats_its_run() -> None:
     for lines in (first, second):
         run_case(draw_case(7), sink=lines.append)
     assert first == second
+
+
+def test_later_segments_survive_the_removal_of_the_oldest_one_from_every_replica() -> None:
+    removals = [Damage(node_id=node_id, operation=Operation.REMOVE, place=Place.SEGMENT_WITH_INDEXES) for node_id in NODES]
+    assert not run(Write(batch_count=15), kill(*NODES), *removals, start(2, 3), Wait(duration_ms=2_000), start(1)).consents
+
+
+def test_stale_follower_does_not_replace_a_leader_with_one_corrupt_batch() -> None:
+    stale = (Write(batch_count=5), shut_down(2), WaitUntilHealthy(), Write(batch_count=10))
+    corruption = Damage(node_id=1, operation=Operation.FLIP_BIT, place=Place.SEGMENT, where=0.1)
+    assert not run(*stale, shut_down(1), corruption, start(1), Wait(duration_ms=5_000), Read(), start(2), replicas=(1, 2)).consents
+
+
+def test_corrupt_batch_before_an_abort_marker_leaves_the_transaction_aborted() -> None:
+    aborted = (Write(batch_count=1, producer=0), Write(batch_count=3), EndTransaction(producer=0, commits=False), Write(batch_count=8))
+    corruption = Damage(node_id=1, operation=Operation.FLIP_BIT, place=Place.SEGMENT, where=0.4)
+    noticing = (start(1), Wait(duration_ms=5_000), Read(), shut_down(1), start(1))
+    run(*aborted, shut_down(1), corruption, *noticing, replicas=(1,))
+
+
+def test_cluster_starts_from_a_backup_during_which_the_metadata_changed() -> None:
+    backup = (Backup(share=0.25), MoveLeader(node_id=2), Backup())
+    restores = [Damage(node_id=node_id, operation=Operation.RESTORE, place=Place.NODE) for node_id in NODES]
+    assert not run(Write(batch_count=8), *backup, kill(*NODES), *restores, start(*NODES)).consents
+
+
+def test_node_from_a_snapshot_does_not_truncate_an_intact_replica() -> None:
+    writes = (Write(batch_count=3), Backup(), Write(batch_count=8))
+    restore = Damage(node_id=1, operation=Operation.RESTORE, place=Place.NODE)
+    starts = (start(1), Wait(duration_ms=6_000), start(2))
+    assert not run(*writes, shut_down(2), kill(1), restore, *starts, replicas=(1, 2), min_isr=2).consents

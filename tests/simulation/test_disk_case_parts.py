@@ -10,7 +10,7 @@ from raftkafka.simulation.disk_cases.cases import Damage, Operation, Place, Shut
 from raftkafka.simulation.disk_cases.draw import draw_case
 from raftkafka.simulation.disk_cases.ledger import Ledger, Outcome
 from raftkafka.simulation.disk_cases.operations import Disks
-from raftkafka.simulation.disk_cases.simulated import SimulatedFiles
+from raftkafka.simulation.disk_cases.simulated_files import SimulatedFiles
 from raftkafka.simulation.disk_cases.stored_logs import Batch, StoredLog, read_log, readable_batches
 from raftkafka.simulation.world import Violation
 from raftkafka.storage.record_batch import Record, build_batch

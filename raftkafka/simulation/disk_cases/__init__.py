@@ -1,7 +1,7 @@
 """The search of what operators do to disks: they remove, shorten, corrupt, copy, restore and move files, on any number of replicas.
 
 Such a case may destroy every copy of a record, so its check is weaker than that of other runs. docs/internals/search.md describes it.
-Only `simulated.py` knows the simulator. `tests/differential` runs the same cases on real processes of raftkafka and of Apache Kafka.
+Only `simulated.py` knows the simulated world. `tests/differential` runs the same cases on real processes of raftkafka and of Apache Kafka.
 
 Read in this order:
 - `cases.py` defines a case as a list of steps, and `draw.py` derives one from a seed.

@@ -5,12 +5,15 @@ Each remedy is allowed only for the damage that justifies it. A cluster that nee
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Sequence
 
+from raftkafka.raft.consent import RecoveryPlan, plan_recovery, recover
+from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.disk_cases.admin import UNCLEAN, Admin
 from raftkafka.simulation.disk_cases.cases import TOPICS, Case, Shutdown
-from raftkafka.simulation.disk_cases.operations import Change, Disks
+from raftkafka.simulation.disk_cases.operations import Change, Contents, Disks
 from raftkafka.simulation.disk_cases.runtime import LOG_DIR, META_PROPERTIES, METADATA_LOG, wait_until
+from raftkafka.simulation.disk_cases.simulated_files import SimulatedFiles
 from raftkafka.simulation.disk_cases.wire import Wire, partitions_in
 from raftkafka.simulation.world import Violation
 
@@ -30,10 +33,12 @@ class Operator:
         self._disks = disks
         self._say = say
         self._identities: dict[int, bytes] = {}
+        self._topic_ids: Collection[bytes] = ()
         self._restarted: set[int] = set()
 
-    def note_identities(self) -> None:
-        """Keeps a copy of each node's `meta.properties`."""
+    def note_identities(self, topic_ids: Collection[bytes]) -> None:
+        """Remembers the topics, and keeps a copy of each node's `meta.properties`."""
+        self._topic_ids = topic_ids
         self._identities = {node_id: self._runtime.files(node_id).read(META_PROPERTIES) for node_id in self._case.node_ids}
 
     def bring_up(self) -> list[str]:
@@ -46,7 +51,7 @@ class Operator:
                 continue
             if leaderless := self._leaderless_topics():
                 return leaderless
-            if not self._restore_metadata():
+            if not self._recover_quorum():
                 break
         exits = [f"node {node_id} has exited: {self._runtime.exit_reason(node_id)}" for node_id in self._exited()]
         raise Violation("; ".join(exits) or f"the cluster does not recover: {self._admin.problem()}", invariant=INVARIANT)
@@ -73,7 +78,7 @@ class Operator:
         """Starts each node that is down. If that has not helped before, the node needs its identity or its metadata log back."""
         exited = self._exited()
         for node_id in exited:
-            if node_id in self._restarted and not (self._restore_identity(node_id) or self._restore_metadata()):
+            if node_id in self._restarted and not (self._restore_identity(node_id) or self._recover_quorum()):
                 return False
         for node_id in self._exited():
             self._say(f"start node {node_id}, which has exited")
@@ -106,25 +111,61 @@ class Operator:
         files.write(META_PROPERTIES, self._identities[node_id])
         return True
 
-    def _restore_metadata(self) -> bool:
-        """Restores the metadata logs from a backup, if the voters that still have an intact one are no majority."""
+    def _recover_quorum(self) -> bool:
+        """Repairs the metadata logs, if the voters that still have an intact one are no majority."""
         changes = [change for change in self._disks.changes if _destroys_metadata(change)]
         node_ids = sorted({change.node_id for change in changes})
         if self._case.node_count - len(node_ids) > self._case.node_count // 2:
             return False
-        self._say(f"stop all nodes, restore the metadata log of the nodes {node_ids} as it was before the damage, and start all nodes")
+        self._say("stop all nodes")
         self._runtime.stop(self._case.node_ids, Shutdown.KILL)
-        for change in reversed(changes):
+        if not self._run_recover_quorum():
+            self._restore_metadata(changes)
+        for change in changes:
             self._disks.changes.remove(change)
-            files = self._runtime.files(change.node_id)
-            files.remove(METADATA_LOG)
-            files.remove(QUORUM_CHECKPOINT)
-            for path, data in change.former_metadata.items():
-                files.write(path, data)
-            files.write(META_PROPERTIES, self._identities[change.node_id])
+            self._runtime.files(change.node_id).write(META_PROPERTIES, self._identities[change.node_id])
+        self._say("start all nodes")
         self._restarted.clear()
         self._runtime.start(self._case.node_ids)
         return True
+
+    def _run_recover_quorum(self) -> bool:
+        """Does what `raftkafka recover-quorum` does, on copies of the files. Returns false instead if a topic would be lost."""
+        disk = SimDisk()
+        copies = SimulatedFiles(disk)
+        directories = {f"{node_id}/{METADATA_LOG}": node_id for node_id in self._case.node_ids}
+        for directory, node_id in directories.items():
+            disk.make_dir(directory)
+            files = self._runtime.files(node_id)
+            for path in (*files.below(METADATA_LOG), *files.below(QUORUM_CHECKPOINT)):
+                copies.write(f"{node_id}/{path}", files.read(path))
+        plan = plan_recovery(disk, directories)
+        if not self._has_all_topics(plan):
+            return False
+        self._say(f"recover the quorum with the log of node {directories[plan.source]}. {plan.describe_loss()}")
+        recover(disk, plan)
+        for directory in plan.targets:
+            node_id = directories[directory]
+            self._replace_metadata(node_id, {path.removeprefix(f"{node_id}/"): copies.read(path) for path in copies.below(directory)})
+        return True
+
+    def _has_all_topics(self, plan: RecoveryPlan) -> bool:
+        """A case is too short for a snapshot of the metadata, so the creation of each topic must be in the log."""
+        entries = plan.voters[plan.source].log.entries
+        return all(any(topic_id in bytes(entry.data) for entry in entries) for topic_id in self._topic_ids)
+
+    def _restore_metadata(self, changes: Sequence[Change]) -> None:
+        """Restores the backups that the operator has made of the metadata logs just before the damage."""
+        for change in reversed(changes):
+            self._say(f"restore the metadata log of node {change.node_id} from a backup")
+            self._replace_metadata(change.node_id, change.former_metadata)
+
+    def _replace_metadata(self, node_id: int, contents: Contents) -> None:
+        files = self._runtime.files(node_id)
+        files.remove(METADATA_LOG)
+        files.remove(QUORUM_CHECKPOINT)
+        for path, data in contents.items():
+            files.write(path, data)
 
 
 def _destroys_metadata(change: Change) -> bool:

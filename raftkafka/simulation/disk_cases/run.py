@@ -82,7 +82,7 @@ class CaseRun:
         """Starts the cluster, and performs the steps up to the operator's recovery."""
         self._runtime.start(self.case.node_ids)
         self._replicas.topic_ids = self._admin.create_topics()
-        self._operator.note_identities()
+        self._operator.note_identities(self._replicas.topic_ids.values())
         for step in self.case.steps:
             try:
                 self._perform(step)

@@ -9,11 +9,11 @@ from raftkafka.base.formats import NewerFormat
 from raftkafka.base.rules import BROKEN_RULES_KEY, Rules
 from raftkafka.simulation.clock import EPOCH_MS
 from raftkafka.simulation.cluster import SimCluster
-from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.disk_cases.cases import Case, Shutdown
 from raftkafka.simulation.disk_cases.draw import draw_case
 from raftkafka.simulation.disk_cases.run import CaseRun
 from raftkafka.simulation.disk_cases.runtime import LOG_DIR, META_PROPERTIES, METADATA_LOG
+from raftkafka.simulation.disk_cases.simulated_files import SimulatedFiles
 from raftkafka.simulation.events import US_PER_MS, Promise
 from raftkafka.simulation.machine import Machine
 from raftkafka.simulation.network import Side
@@ -43,46 +43,6 @@ def run_case(case: Case, broken_rules: Rules = frozenset(), *, sink: Callable[[s
     finally:
         runtime.world.heap.abandon()
     return run
-
-
-class SimulatedFiles:
-    """The `Files` of a simulated disk. `changed` is called after a file was removed or moved."""
-
-    def __init__(self, disk: SimDisk, changed: Callable[[], None] = lambda: None) -> None:
-        self._disk = disk
-        self._changed = changed
-
-    def below(self, path: str) -> list[str]:
-        directory = path.rpartition("/")[0]
-        if directory and path in self._disk.files_in(directory):
-            return [path]
-        return sorted(self._walk(path))
-
-    def read(self, path: str) -> bytes:
-        return self._disk.stored_bytes(path)
-
-    def write(self, path: str, data: bytes) -> None:
-        self._disk.make_dir(path.rpartition("/")[0])
-        if not self._disk.exists(path):
-            self._disk.replace_file(path, data)
-            return
-        if len(data) < len(self._disk.stored_bytes(path)):
-            self._disk.shorten_externally(path, len(data))
-        self._disk.overwrite_externally(path, 0, data)
-
-    def remove(self, path: str) -> None:
-        self._disk.remove_externally(path)
-        self._changed()
-
-    def move(self, path: str, new_path: str) -> None:
-        self._disk.make_dir(new_path.rpartition("/")[0])
-        self._disk.rename(path, new_path)
-        self._changed()
-
-    def _walk(self, directory: str) -> list[str]:
-        files = self._disk.files_in(directory)
-        subdirectories = [path for name in self._disk.list_dir(directory) if (path := f"{directory}/{name}") not in files]
-        return [*files, *(path for each in subdirectories for path in self._walk(each))]
 
 
 class SimulatedRuntime:

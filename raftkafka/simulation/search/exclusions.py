@@ -84,14 +84,13 @@ UNUSED_FAULTS: Mapping[str, str] = {
 }
 
 LIMITS: Mapping[str, str] = {
-    "A fault destroys data on a node while one of its partitions has no other running in-sync replica": (
-        "The node may have the only copy of a committed record. The fault is skipped, and does not count as tested."
+    "The loss of a record's last copy, together with other faults or workloads": (
+        "Only the search `disks` risks that, with one replica, with min.insync.replicas=1, or by damage to several nodes. It has no "
+        "network faults and only its own clients. The cluster search skips such a fault, because its checkers accept no lost record."
     ),
-    "A voter loses its disk while another voter has lost its disk or is being removed": (
-        "Those two may be the only voters with a committed entry."
-    ),
-    "min.insync.replicas=1, one replica, or unclean leader elections": (
-        "With these settings, one fault can lose acknowledged records by design. The profile canary shows that the checkers notice that."
+    "A voter loses its disk while another voter is being removed": "Those two may be the only voters with a committed entry.",
+    "unclean.leader.election.enable=true": (
+        "With this setting, one fault can lose acknowledged records by design. The profile canary shows that the checkers notice that."
     ),
     "A producer of the original transaction protocol keeps its epoch after an EndTxn request without a response": (
         "If that request arrives late, it ends the producer's next transaction, and no broker can detect that. The profile late-commit "
@@ -100,9 +99,6 @@ LIMITS: Mapping[str, str] = {
     "A replica is down for longer than delete.retention.ms": (
         "Compaction may remove a tombstone or a transaction marker before the replica has fetched it. The replica then differs from the "
         "others, in Apache Kafka too."
-    ),
-    "Damage to two replicas at once, or damage that no checksum reveals": (
-        "A record that is on two replicas survives the loss of only one. The simulator's page has the exact list, under Damaged replicas."
     ),
     "A run adds or removes nodes, and also checks that a majority of the nodes recovers while the others still have faults": (
         "Adding or removing a node needs that node, which may not be in this majority."

@@ -13,6 +13,7 @@ import attrs
 from raftkafka.base.rules import Rules
 from raftkafka.simulation.components import controller_search, group_search, log_search, transaction_search
 from raftkafka.simulation.components.raft import simulation as raft_simulation
+from raftkafka.simulation.disk_cases import simulated as disk_cases
 
 CLUSTER = "cluster"
 """The name of the search of whole clusters, which runs the profile `search`."""
@@ -37,4 +38,5 @@ SEARCHES: Mapping[str, Search] = {
     "raft": Search(run=raft_simulation.search_seed, weight=6),
     "groups": Search(run=group_search.run_seed, weight=7, seeds_per_job=20),
     "transactions": Search(run=transaction_search.run_seed, weight=3, seeds_per_job=30),
+    "disks": Search(run=disk_cases.run_seed, weight=15),
 }

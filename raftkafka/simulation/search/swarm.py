@@ -25,7 +25,7 @@ They are a selection of the plainest admin requests, restarts and isolations. Se
 """
 KIND_WEIGHTS = {"damage-replica": 5}
 """The chance of a kind within its section, if it is not 1. This kind stands for dozens of combinations of a file and an operation."""
-INGREDIENT_SHARES = (0.1, 0.15, 0.25)
+INGREDIENT_SHARES = (0.08, 0.12, 0.2)
 """The probability that a run includes an ingredient of weight 1. Each seed picks one of these."""
 
 SEARCHED_KINDS = tuple(kind for kind in kinds_of(Runtime.SIMULATOR) if kind not in UNUSED_FAULTS and not KINDS[kind].holds_messages)

@@ -49,6 +49,7 @@ from raftkafka.storage.directories.log_directory import LogDirectory
 from raftkafka.storage.directories.meta_properties import META_PROPERTIES_FILE
 
 RUNNING_FILE = "running-broker"
+_NEW_FILE = f"{RUNNING_FILE}.new"
 VERSION = 1
 NOTHING_KNOWN = -1
 
@@ -122,7 +123,10 @@ class RunningMarker:
     def withdraw(self) -> None:
         """Invalidates the marker's broker epoch, because written data may have been lost."""
         for directory in self._directories():
-            self._write(directory, _Marker(is_copy=self._markers.get(directory, _Marker()).is_copy))
+            withdrawn = _Marker(is_copy=self._markers.get(directory, _Marker()).is_copy)
+            if not self._write(directory, withdrawn):
+                with contextlib.suppress(DiskError):
+                    self._disk.delete(directory.file(RUNNING_FILE))
 
     def mark_stopped(self, directory: LogDirectory) -> str:
         """Records that a graceful shutdown has made the logs of a directory durable. Returns the path that the caller must fsync."""
@@ -132,21 +136,26 @@ class RunningMarker:
     def _is_same_boot(self, marker: _Marker) -> bool:
         return bool(self._disk.boot_id) and marker.boot_id == self._disk.boot_id
 
-    def _write(self, directory: LogDirectory, marker: _Marker) -> None:
+    def _write(self, directory: LogDirectory, marker: _Marker) -> bool:
+        """Replaces a marker, and returns whether that succeeded. A kill or a full disk leaves the old marker in place."""
         self._markers[directory] = marker
-        path = directory.file(RUNNING_FILE)
-        with contextlib.suppress(DiskError):
-            self._disk.delete(path)
-            with contextlib.closing(self._disk.open(path, create=True)) as file:
+        new_path = directory.file(_NEW_FILE)
+        try:
+            self._disk.delete(new_path)
+            with contextlib.closing(self._disk.open(new_path, create=True)) as file:
                 stored = {
                     "version": VERSION,
                     "boot": marker.boot_id,
                     "brokerEpoch": marker.broker_epoch,
                     "stopped": marker.is_stopped,
                     "copy": marker.is_copy,
-                    "stamps": self._stamps(directory),
+                    "stamps": self._stamps(directory, marker_name=_NEW_FILE),
                 }
                 file.append([json.dumps(stored).encode()])
+            self._disk.rename(new_path, directory.file(RUNNING_FILE))
+        except DiskError:
+            return False
+        return True
 
     def _read(self, directory: LogDirectory) -> _Marker:
         """Reads a marker and compares its stamps with the files. Raises if it is missing, corrupt or from a newer release."""
@@ -165,11 +174,12 @@ class RunningMarker:
         differs = any(found.get(name, stamp) != stamp for name, stamp in recorded.items())
         return attrs.evolve(marker, is_copy=differs or bool(stored.get("copy")))
 
-    def _stamps(self, directory: LogDirectory) -> dict[str, list[int]]:
+    def _stamps(self, directory: LogDirectory, *, marker_name: str = RUNNING_FILE) -> dict[str, list[int]]:
         """Returns what identifies each file that exists. The change time counts only for the file that the node never modifies."""
         stamps = {}
         for name in (META_PROPERTIES_FILE, RUNNING_FILE, BOUNDS_FILE):
-            if self._disk.exists(directory.file(name)):
-                stamp = self._disk.stamp(directory.file(name))
+            path = directory.file(marker_name if name == RUNNING_FILE else name)
+            if self._disk.exists(path):
+                stamp = self._disk.stamp(path)
                 stamps[name] = [stamp.inode, stamp.change_time_ns] if name == META_PROPERTIES_FILE else [stamp.inode]
         return stamps

@@ -100,7 +100,7 @@ def test_offline_partition_report_names_the_eligible_node_and_unclean_election(l
     assert "orders-0 has no leader and waits for node 3" in output
     assert "Run:\n  make start NODE=3 NAME=other\n" in output
     assert "--bootstrap-server 127.0.0.1:20092,127.0.0.1:20093 --election-type unclean" in output
-    assert "may lose records" in output
+    assert "It would lose:\n- orders-0: any record that node 1 lacks.\n" in output
 
 
 def test_report_does_not_suggest_starting_a_running_node(layout: ClusterLayout) -> None:

@@ -22,7 +22,7 @@ from tests.differential.real_runtime import real_runtime
 from tests.java.apache_kafka import kafka_home
 
 DIFFERENCES = Path(__file__).parents[2] / "docs" / "reference" / "differences.md"
-WAITS_FOR_CONSENT = "If the ISR is empty and the last leader returns with an incomplete log"
+WAITS_FOR_CONSENT = "If every replica's log ends before acknowledged records"
 """The beginning of the row of `DIFFERENCES` that lets raftkafka serve nothing until an unclean election."""
 CONSUMER_PATIENCE_MS = 5_000
 MAX_NODES = 3

@@ -87,10 +87,12 @@ def test_operation_leaves_these_batches_readable_and_can_be_undone(operation: Op
     assert (nodes[1].below("data"), nodes[1].read(SEGMENT)) == (before, segment_bytes(3))
 
 
-def test_directory_of_another_topic_is_no_replica_but_one_without_an_id_is() -> None:
+def test_directory_is_a_replica_only_if_its_topic_id_or_a_checkpoint_says_so() -> None:
     files = replica()
     assert not read_log(files, "t", bytes(16)).batches
     files.remove("data/t-0/partition.metadata")
+    assert offsets(files) == []
+    files.write("data/replication-offset-checkpoint", b"0\n1\nt 0 3\n")
     assert offsets(files) == [0, 1, 2]
 
 
@@ -110,7 +112,7 @@ def marker(*, commits: bool) -> Batch:
 def ledger_with(outcome: Outcome) -> Ledger:
     """The batch `FIRST` is in no transaction, and `SECOND` in one with this outcome."""
     ledger = Ledger()
-    transaction = ledger.begin("producer", PRODUCER_ID)
+    transaction = ledger.begin("producer", producer_id=PRODUCER_ID, version=1)
     for batch, owner in ((FIRST, None), (SECOND, transaction)):
         ledger.sent(batch, owner)
         ledger.acknowledged(batch.id)

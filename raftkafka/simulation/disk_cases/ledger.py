@@ -9,7 +9,7 @@ Invariants
 from __future__ import annotations
 
 import enum
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 
 import attrs
 
@@ -32,6 +32,8 @@ class Outcome(enum.Enum):
 class Transaction:
     transactional_id: str
     producer_id: int
+    version: int
+    """The version of the transaction protocol."""
     outcome: Outcome = Outcome.OPEN
     last_offset: int | None = None
     """The base offset of its last acknowledged batch."""
@@ -60,8 +62,8 @@ class Ledger:
 
     # What the producers do
 
-    def begin(self, transactional_id: str, producer_id: int) -> Transaction:
-        self.transactions.append(Transaction(transactional_id=transactional_id, producer_id=producer_id))
+    def begin(self, transactional_id: str, *, producer_id: int, version: int) -> Transaction:
+        self.transactions.append(Transaction(transactional_id=transactional_id, producer_id=producer_id, version=version))
         return self.transactions[-1]
 
     def sent(self, batch: Batch, transaction: Transaction | None) -> None:
@@ -111,9 +113,27 @@ class Ledger:
                 transaction.has_lost_outcome = True
 
     def forget_open_transactions(self) -> None:
-        """Stops checking the open transactions. A coordinator that has lost state may end one with the marker of an earlier one."""
+        """Stops checking the open transactions of the original protocol, because their coordinator has lost records.
+
+        It may send the marker of an earlier transaction again, which has the same producer epoch. No leader can detect that.
+        """
         for transaction in self.transactions:
-            if transaction.outcome is Outcome.OPEN:
+            if transaction.outcome is Outcome.OPEN and transaction.version == 1:
+                transaction.has_lost_outcome = True
+
+    def forgive_false_duplicates(self) -> None:
+        """Stops expecting a new transactional batch that was acknowledged as a retry of an old one, at the offset of the old one.
+
+        A coordinator that has lost records can give a producer the same epoch again, in which its sequence numbers start anew.
+        """
+        old_offsets = {base_offset for base_offset, _ in self.expected & self._acknowledged_before_damage}
+        new = self.expected - self._acknowledged_before_damage
+        self.expected -= {(offset, crc) for offset, crc in new if offset in old_offsets and self._written[crc].transaction is not None}
+
+    def forget_aborts(self, marker_offsets: Collection[int]) -> None:
+        """Stops checking the transactions whose markers are at these offsets."""
+        for transaction in self.transactions:
+            if transaction.marker is not None and transaction.marker.base_offset in marker_offsets:
                 transaction.has_lost_outcome = True
 
     def aborted_by_operator(self, *, producer_id: int, first_offset: int) -> None:

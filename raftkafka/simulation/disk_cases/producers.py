@@ -115,7 +115,7 @@ class TransactionalProducer:
     def _begin(self, *, producer_id: int, epoch: int) -> Transaction:
         if self._version == 1:
             self._add_partition(producer_id=producer_id, epoch=epoch)
-        self._transaction = self._ledger.begin(self._transactional_id, producer_id)
+        self._transaction = self._ledger.begin(self._transactional_id, producer_id=producer_id, version=self._version)
         return self._transaction
 
     def _add_partition(self, *, producer_id: int, epoch: int) -> None:

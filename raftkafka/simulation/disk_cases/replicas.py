@@ -1,8 +1,9 @@
 """Follows what the replicas have on their disks and how they were stopped, to tell which losses a cluster cannot avoid.
 
-A power failure has two consequences that are the same in Apache Kafka, and that the check therefore accepts:
+A power failure has three consequences that are the same in Apache Kafka, and that the check therefore accepts:
 - A replica truncates the data that was not fsynced at the first offset that it cannot read.
 - If the last leader has lost such data and no other replica is eligible, it is elected without a comparison of the logs.
+- A replica cannot notice that a transaction index of its fsynced data has lost an entry.
 """
 
 from __future__ import annotations
@@ -33,6 +34,7 @@ class Replicas:
         self._left: dict[str, dict[int, set[BatchId]]] = {topic: {} for topic in TOPICS}
         """The batches of each replica after the last change to the disks."""
         self._power_loss_offsets: dict[str, int] = {}
+        self._unnoticed_aborts: dict[int, set[int]] = {node_id: set() for node_id in case.replicas}
 
     def read(self, topic: str) -> Logs:
         """Returns what is readable on each replica, without what it must truncate after a power failure."""
@@ -63,6 +65,10 @@ class Replicas:
 
     def note_change(self, *, before: Mapping[str, Logs], after: Mapping[str, Logs]) -> None:
         """Takes note of a change to the disks, given the logs by topic."""
+        for node_id, offsets in self._unnoticed_aborts.items():
+            fsynced_end_offset = self._recovery_points.get(node_id, {}).get(TOPIC, 0) if node_id in self._damaged else 0
+            offsets.update(offset for _, offset in before[TOPIC][node_id].aborted if offset < fsynced_end_offset)
+            offsets.difference_update(offset for _, offset in after[TOPIC][node_id].aborted)
         for topic in TOPICS:
             self._ever_stored[topic] |= readable_ids(before[topic])
             self._left[topic] = {node_id: log.ids for node_id, log in after[topic].items()}
@@ -74,6 +80,10 @@ class Replicas:
     def power_loss_offset(self, topic: str = TOPIC) -> int | None:
         """Returns the offset from which a power failure may have lost records although another replica has them, if there is one."""
         return self._power_loss_offsets.get(topic)
+
+    def unnoticed_aborts(self) -> set[int]:
+        """Returns the offsets of the abort markers whose index entries a replica has lost after a power failure."""
+        return set().union(*self._unnoticed_aborts.values())
 
     def complete_replica(self, topic: str) -> int | None:
         """Returns a node that the damage has left with every batch of a topic, if there is one."""

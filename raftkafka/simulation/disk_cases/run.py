@@ -9,6 +9,7 @@ The checks
 
 from __future__ import annotations
 
+import contextlib
 import random
 from collections.abc import Callable, Collection
 from typing import assert_never
@@ -48,6 +49,8 @@ from raftkafka.simulation.world import Violation
 MARK_IS_GONE = "no mark outlives the damage"
 GLANCE_MS = 1_000
 """How long a consumer retries while the cluster has not recovered."""
+MAX_PRODUCER_STARTS = 12
+"""More than the producer epochs of any case."""
 
 
 class CaseRun:
@@ -93,6 +96,7 @@ class CaseRun:
         """Recovers the cluster as far as that needs no consent. Returns the topics that are still without a leader."""
         if (offset := self._replicas.power_loss_offset()) is not None:
             self.ledger.forgive(lambda batch_id: batch_id[0] >= offset)
+        self.ledger.forget_aborts(self._replicas.unnoticed_aborts())
         return self._operator.bring_up()
 
     def consent(self, topics: Collection[str]) -> None:
@@ -112,6 +116,8 @@ class CaseRun:
     def check(self) -> None:
         """Checks what the recovered cluster serves at first, after the producers have continued, and after a restart."""
         self._restart_if_damage_is_unnoticed()
+        if self._may_have_lost(TRANSACTION_STATE):
+            self.ledger.forget_open_transactions()
         self._check_reads("after the recovery", has_open_transactions=True)
         self._continue_producers()
         self._check_reads("after the producers have continued")
@@ -209,9 +215,7 @@ class CaseRun:
 
     def _continue_producers(self) -> None:
         """A producer may fail once, because the cluster may have lost its state. It must work after it has started anew."""
-        if self._may_have_lost(TRANSACTION_STATE):
-            self.ledger.forget_open_transactions()
-        failed: set[int | None] = set()
+        failed: set[int] = set()
         for step in self.case.later_steps:
             assert isinstance(step, Write | EndTransaction)
             try:
@@ -220,14 +224,24 @@ class CaseRun:
                 self._say(f"    {failure}")
                 if self._running_with_damage:
                     self._restart_damaged_processes()
-                elif step.producer is None or step.producer in failed or not any(map(self._may_have_lost, TOPICS)):
-                    raise Violation(f"a producer cannot continue: {failure}", invariant=RECOVERY_WORKS) from None
-                else:
+                elif step.producer is not None and step.producer not in failed and any(map(self._may_have_lost, TOPICS)):
                     failed.add(step.producer)
+                elif step.producer is None or not (self._may_have_lost(TRANSACTION_STATE) and self._regains_epoch(step.producer)):
+                    raise Violation(f"a producer cannot continue: {failure}", invariant=RECOVERY_WORKS) from None
             if self._running_with_damage:
                 self.ledger.keep_only(self._replicas.read(TOPIC))
+        if self._may_have_lost(TRANSACTION_STATE):
+            self.ledger.forgive_false_duplicates()
         self._end_transactions()
         self._restart_if_damage_is_unnoticed()
+
+    def _regains_epoch(self, producer: int) -> bool:
+        """Restarts a producer until it can write. A coordinator that has lost records gives it outdated epochs at first."""
+        for _ in range(MAX_PRODUCER_STARTS):
+            with contextlib.suppress(ProducerFailed):
+                self._perform(Write(batch_count=1, producer=producer))
+                return True
+        return False
 
     def _end_transactions(self) -> None:
         """Restarts the producers, which aborts their transactions. A transaction may then hang only if records were lost."""

@@ -105,11 +105,11 @@ def readable_batches(data: bytes) -> Iterator[Batch]:
 
 
 def read_log(files: Files, topic: str, topic_id: bytes) -> StoredLog:
-    """Reads a node's replica of a topic. It is empty if a well-formed `partition.metadata` says that it belongs to another topic."""
+    """Reads a node's replica of a topic. It is empty if its directory may belong to an earlier topic with the same name."""
     directory = f"{LOG_DIR}/{topic}-0"
     contents = {path.removeprefix(f"{directory}/"): files.read(path) for path in files.below(directory)}
     named = _PARTITION_METADATA.fullmatch(contents.get("partition.metadata", b""))
-    if named is not None and base64.urlsafe_b64decode(named[1] + b"==") != topic_id:
+    if not (base64.urlsafe_b64decode(named[1] + b"==") == topic_id if named else _is_recorded(files, topic, topic_id)):
         return StoredLog()
     segments = [name for name in contents if _SEGMENT_NAME.fullmatch(name)]
     batches = [batch for name in segments for batch in readable_batches(contents[name])]
@@ -125,6 +125,12 @@ def recovery_point(files: Files, topic: str) -> int:
     paths = files.below(f"{LOG_DIR}/recovery-point-offset-checkpoint")
     found = re.search(rb"^%b 0 (\d+)$" % topic.encode(), files.read(paths[0]), re.MULTILINE) if paths else None
     return int(found[1]) if found else 0
+
+
+def _is_recorded(files: Files, topic: str, topic_id: bytes) -> bool:
+    """Returns whether `log-bounds` or an offset checkpoint shows that the node has had a replica of this topic."""
+    paths = [path for path in files.below(LOG_DIR) if path == f"{LOG_DIR}/log-bounds" or path.endswith("-offset-checkpoint")]
+    return any(topic_id in data or b"\n%b 0 " % topic.encode() in data for data in map(files.read, paths))
 
 
 def _aborted_transactions(index: bytes) -> Iterator[tuple[int, int]]:

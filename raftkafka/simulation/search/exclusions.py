@@ -89,6 +89,16 @@ LIMITS: Mapping[str, str] = {
         "network faults and only its own clients. The cluster search skips such a fault, because its checkers accept no lost record."
     ),
     "A voter loses its disk while another voter is being removed": "Those two may be the only voters with a committed entry.",
+    "The search `disks` checks an abort whose entry in a transaction index was lost after a power failure": (
+        "After a reboot, a broker cannot know which indexes its fsynced segments had. Apache Kafka too then serves the aborted records."
+    ),
+    "The search `disks` expects the records of a directory that has lost its topic id, and is in no checkpoint": (
+        "The directory may belong to an earlier topic with the same name, so it becomes a stray log, in Apache Kafka too."
+    ),
+    "The search `disks` expects producer epochs to protect a transaction whose coordinator has lost records": (
+        "With the original protocol, the coordinator may end the open transaction with the marker of the previous one. It may also give "
+        "out an epoch again, so that the leader takes a new batch for a retry. No broker can detect either."
+    ),
     "unclean.leader.election.enable=true": (
         "With this setting, one fault can lose acknowledged records by design. The profile canary shows that the checkers notice that."
     ),

@@ -22,6 +22,8 @@ CONFIGS = {
     "broker.session.timeout.ms": 3_000,
     "log.index.size.max.bytes": 4_096,  # Apache Kafka allocates its indexes in full, and a backup reads them.
 }
+_KAFKA_CONFIGS = {"controlled.shutdown.enable": "false"}
+"""Without a quorum, a controlled shutdown of Apache Kafka waits for five minutes. With this config, it still closes its logs cleanly."""
 _JVM_FLAGS = ("-Xms256m", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto")
 _LENGTH_BYTES = 4
 
@@ -32,7 +34,7 @@ def real_runtime(case: Case, directory: Path, *, is_apache_kafka: bool) -> Itera
     configs = {**case.broker_configs, **CONFIGS}
     directory.mkdir()
     if is_apache_kafka:
-        nodes = systems.apache_kafka(directory, case.node_count, lambda _: configs, jvm_flags=_JVM_FLAGS)
+        nodes = systems.apache_kafka(directory, case.node_count, lambda _: configs | _KAFKA_CONFIGS, jvm_flags=_JVM_FLAGS)
     else:
         nodes = systems.raftkafka(directory, case.node_count, lambda _: configs)
     with contextlib.closing(nodes):
@@ -100,7 +102,7 @@ class RealRuntime:
         try:
             self._nodes.stop(node_ids)
         except KilledInShutdown:
-            if not self._nodes.is_apache_kafka:  # Without a quorum, Apache Kafka waits five minutes for the controller.
+            if not self._nodes.is_apache_kafka:  # Apache Kafka need not pass any check, and the case goes on after the kill.
                 raise
 
     def is_running(self, node_id: int) -> bool:

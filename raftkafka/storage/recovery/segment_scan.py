@@ -191,6 +191,8 @@ def _blame_last_batch(last: _ValidBatch | None, following: memoryview, epochs: S
     if last.base_offset != place and header.base_offset == place + last.last_offset - last.base_offset + 1:
         return f"the base offset {last.base_offset} is inconsistent with the adjacent batches"
     (epoch_before, _), (epoch, begins_at) = epochs[-2:]
-    if begins_at == last.base_offset and epoch_before <= header.partition_leader_epoch < epoch:
+    is_suspect = begins_at == last.base_offset and epoch_before <= header.partition_leader_epoch < epoch
+    # The epoch of a torn batch may read as zeros, so only an intact batch is evidence against its predecessor.
+    if is_suspect and HEADER_SIZE <= header.size_bytes <= len(following) and crc_matches(following, header, 0):
         return f"the epoch {epoch} of the batch at offset {last.base_offset} is inconsistent with the adjacent batches"
     return None

@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import random
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from itertools import pairwise
 
 import attrs
 
@@ -32,6 +33,7 @@ from raftkafka.storage.producers import AppendOrigin
 from raftkafka.storage.record_batch import (
     MAX_SEQUENCE,
     NO_PRODUCER_ID,
+    BatchHeader,
     ControlType,
     Record,
     build_batch,
@@ -499,9 +501,9 @@ class LogSearch:
         durable_end = self._log.recovery_point
         self._walk.note(f"the power fails; the recovery point is {durable_end}")
         self._disk.crash(self._rng)
-        self._recover(kept_end=durable_end)
+        self._recover(kept_end=durable_end, after_power_failure=True)
 
-    def _recover(self, *, kept_end: int) -> None:
+    def _recover(self, *, kept_end: int, after_power_failure: bool = False) -> None:
         """Restarts after a crash. The log must be an earlier state of itself, which has all batches below `kept_end`."""
         model = self._model
         kept = [batch for batch in model.batches if model.start_offset < batch.next_offset <= kept_end]
@@ -525,5 +527,22 @@ class LogSearch:
         if not is_complete and (not headers or log.log_end_offset < max(model.deleted_end, model.trusted_end)):
             # Deletion or compaction has relied on lost batches. A replica would fetch the same ones again, but this search appends others.
             self._truncate_fully()
+        elif after_power_failure and self._joins_two_histories(headers, durable_end=kept_end):
+            self._truncate_fully()
         log_checks.check_state(self._log, model)
         self.check_contents()
+
+    def _joins_two_histories(self, headers: Sequence[BatchHeader], *, durable_end: int) -> bool:
+        """Returns whether a power failure has undone a truncation, and a newer segment starts exactly where the restored batches end.
+
+        Nothing in the files tells this log from an intact one (`search/exclusions.py`).
+        """
+        base_offsets = {segment.base_offset for segment in self._log.segments}
+        batches = [self._model.written.get((header.base_offset, header.partition_leader_epoch)) for header in headers]
+        for before, batch in pairwise(batches):
+            if before is None or batch is None or batch.base_offset not in base_offsets or batch.base_offset <= durable_end:
+                continue
+            is_seamless = before.next_offset == batch.base_offset and before.leader_epoch < batch.leader_epoch
+            if is_seamless and batch.previous is not before:
+                return True
+        return False

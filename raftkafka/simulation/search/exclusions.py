@@ -89,6 +89,10 @@ LIMITS: Mapping[str, str] = {
         "network faults and only its own clients. The cluster search skips such a fault, because its checkers accept no lost record."
     ),
     "A voter loses its disk while another voter is being removed": "Those two may be the only voters with a committed entry.",
+    "The search `log` checks a log whose truncation was undone by a power failure, if a newer segment continues it exactly": (
+        "A truncation is fsynced in the background, in Apache Kafka too. The restored batches and the newer segment then look like one "
+        "intact log."
+    ),
     "The search `disks` checks an abort whose entry in a transaction index was lost after a power failure": (
         "After a reboot, a broker cannot know which indexes its fsynced segments had. Apache Kafka too then serves the aborted records."
     ),

@@ -8,10 +8,10 @@ Invariants
 - The bounds never claim more than the log's files hold. They are raised after a write, and lowered before records are removed.
 - The bounds are current only during the host boot that the file names, or together with a clean shutdown marker.
 
-Format: rows of nine 64-bit words in the host's byte order. The first row holds `FORMAT`, a hash of the boot id, and whether the file lists
+Format: rows of ten 64-bit words in the host's byte order. The first row holds `FORMAT`, a hash of the boot id, and whether the file lists
 all logs. Every other row holds a topic id (two words), a partition, a `LogState` and the `LogBounds`. Release 0.5.0 wrote rows without the
-last word. A file in another format counts as missing. The file has no checksum, because damage to it can only make an intact log look
-incomplete.
+last two words. A file in another format counts as missing. The file has no checksum, which each append would have to update. Damage to
+it can make an intact log look incomplete, but removes no record.
 """
 
 from __future__ import annotations
@@ -32,10 +32,10 @@ BOUNDS_FILE = "log-bounds"
 FORMAT = int.from_bytes(b"bounds\x00\x02")
 MIN_ROWS = 16
 
-_ROW = struct.Struct("=9Q")
+_ROW = struct.Struct("=10Q")
 _ROW_OF_FORMAT = {FORMAT: _ROW, int.from_bytes(b"bounds\x00\x01"): struct.Struct("=8Q")}
 _TOPIC_ID = struct.Struct("=2Q")
-_WORDS_PER_ROW = 9
+_WORDS_PER_ROW = 10
 _LISTS_ALL_LOGS_WORD = 2
 _STATE_WORD = 3
 _START_OFFSET_WORD = 4
@@ -43,6 +43,7 @@ _END_OFFSET_WORD = 5
 _SEALED_END_OFFSET_WORD = 6
 _SEALED_BYTES_WORD = 7
 _INDEX_CHECKSUM_WORD = 8
+_DECIDED_OFFSET_WORD = 9
 
 
 class LogState(enum.IntEnum):
@@ -67,6 +68,8 @@ class LogBounds(NamedTuple):
     sealed_bytes: int = 0
     index_checksum: int = 0
     """The checksum of the transaction indexes from `start_offset` on, or 0 if it is unknown."""
+    decided_offset: int = 0
+    """Every transaction that began below this offset has its marker in the log."""
 
 
 class RecordedLog(NamedTuple):
@@ -106,7 +109,11 @@ class BoundsRow:
         self.words[first + _END_OFFSET_WORD] = bounds.end_offset
         self.words[first + _SEALED_END_OFFSET_WORD] = bounds.sealed_end_offset
         self.words[first + _SEALED_BYTES_WORD] = bounds.sealed_bytes
+        self.words[first + _DECIDED_OFFSET_WORD] = bounds.decided_offset
         self.words[first + _INDEX_CHECKSUM_WORD] = bounds.index_checksum
+
+    def set_decided_offset(self, offset: int) -> None:
+        self.words[self.number * _WORDS_PER_ROW + _DECIDED_OFFSET_WORD] = offset
 
     def set_state(self, state: LogState) -> None:
         self.words[self.number * _WORDS_PER_ROW + _STATE_WORD] = int(state)
@@ -165,7 +172,7 @@ class BoundsFile:
 
 def encode_bounds(disk: Disk, logs: Mapping[PartitionKey, RecordedLog], *, lists_all_logs: bool) -> bytes:
     """Returns the content of a file for the current boot."""
-    header = _ROW.pack(FORMAT, _boot_hash(disk), lists_all_logs, 0, 0, 0, 0, 0, 0)
+    header = _ROW.pack(FORMAT, _boot_hash(disk), lists_all_logs, 0, *LogBounds())
     rows = [_ROW.pack(*_key_words(key), recorded.state, *recorded.bounds) for key, recorded in logs.items()]
     return header + b"".join(rows)
 

@@ -116,8 +116,12 @@ class PartitionLog:
         self.damage: LogDamage | None = None
         self.expected_end_offset = 0
         """If the log has lost its last records, the offset at which it had ended. It is 0 again once the partition has a leader."""
+        self.expected_index_checksum = 0
+        """The checksum that the transaction indexes had at that end. If they differ now, they may lack an abort among those records."""
         self.lost_markers: Sequence[LostMarker] = ()
         """The markers that were among those records. Their transactions must end in the same way if this replica becomes the leader."""
+        self.decided_offset = 0
+        """Every transaction that began below this offset has its marker in the log, or had it among the lost records."""
         self.bounds_row = BoundsRow()
         self.has_gaps = disk.exists(f"{directory}/{OFFSET_GAPS_FILE}")
         """Whether the log may have offset gaps, because it or a leader's log was compacted."""
@@ -183,6 +187,7 @@ class PartitionLog:
         self.epochs.clear()
         self.epochs.extend(other.epochs.entries)
         self.producers = other.producers
+        self.decided_offset = other.decided_offset
         self._recall_before = other._recall_before
 
     def failed(self, error: Exception) -> None:
@@ -256,7 +261,7 @@ class PartitionLog:
         """
         self._check_online()
         markers, self.lost_markers = self.lost_markers, ()
-        self.expected_end_offset = 0
+        self.expected_end_offset = self.decided_offset = 0
         self.bounds_row.write(self.bounds)
         if leader_epoch is not None:
             for marker in markers:
@@ -303,8 +308,8 @@ class PartitionLog:
         sealed_end_offset = self._segments.active.base_offset
         sealed_bytes = self._segments.bytes_between(start_offset=self.log_start_offset, end_offset=sealed_end_offset)
         end_offset = max(self.log_end_offset, self.expected_end_offset)
-        index_checksum = self._segments.index_checksum(self.log_start_offset)
-        return LogBounds(self.log_start_offset, end_offset, sealed_end_offset, sealed_bytes, index_checksum)
+        index_checksum = self.expected_index_checksum if self.expected_end_offset else self._segments.index_checksum(self.log_start_offset)
+        return LogBounds(self.log_start_offset, end_offset, sealed_end_offset, sealed_bytes, index_checksum, self.decided_offset)
 
     @property
     def needs_close(self) -> bool:
@@ -523,6 +528,7 @@ class PartitionLog:
         if offset < self._checkpoint_offset:
             self._remove_checkpoint()
         self._lower_recovery_point(max(segment.base_offset for segment in self._segments if segment.base_offset <= offset))
+        self.decided_offset = 0
         self.bounds_row.write(LogBounds(start_offset=self.log_start_offset))
         with _OfflineOnFailure(self):
             while self._segments.active.base_offset > offset:
@@ -549,6 +555,7 @@ class PartitionLog:
         self._has_changed = True
         self._remove_checkpoint()
         self._lower_recovery_point(0)
+        self.decided_offset = 0
         self.bounds_row.write(LogBounds(start_offset=max(offset, self.log_start_offset)))
         with _OfflineOnFailure(self):
             self.remove_retired()  # The new segment may have the same name as one of them.
@@ -863,7 +870,10 @@ class PartitionLog:
             self.producers.appended(header, extent.base_offset, extent.last_offset)
         elif marker is not None:
             aborted = self.producers.marker_appended(header, extent.last_offset, marker)
-            if aborted is not None:
+            self.decided_offset = self.producers.first_open_offset(default=extent.last_offset)
+            if aborted is None:
+                self.bounds_row.set_decided_offset(self.decided_offset)
+            else:
                 with _OfflineOnFailure(self):
                     self._segments.active.transaction_index.append(aborted)
                 self.bounds_row.write(self.bounds)

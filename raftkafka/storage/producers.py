@@ -170,6 +170,10 @@ class ProducerStates:
         """Returns the (producer id, first offset) of each open transaction, oldest first."""
         return [(producer_id, first_offset) for first_offset, producer_id in self._ongoing.items()] if self._ongoing else []
 
+    def first_open_offset(self, *, default: int) -> int:
+        """Returns the first offset of the oldest open transaction, or `default` if there is none."""
+        return next(iter(self._ongoing), default)
+
     def check_marker(self, header: BatchHeader, marker: EndTransactionMarker, *, has_own_epoch: bool = False) -> None:
         """Validates a transaction marker. Raises `ApiError` for a stale producer epoch or coordinator epoch.
 
@@ -229,7 +233,7 @@ class ProducerStates:
             return None
         entry.transaction_first_offset = NO_OFFSET
         self._ongoing.pop(first_offset, None)
-        stable = next(iter(self._ongoing), offset + 1)
+        stable = self.first_open_offset(default=offset + 1)
         self._unreplicated[first_offset] = offset
         if marker.control_type is not ControlType.ABORT:
             return None

@@ -135,7 +135,7 @@ def test_hole_ends_when_the_file_is_restored(how: str, damage: str) -> None:
 def test_mark_of_release_0_5_0_does_not_outlive_the_damage(state: int) -> None:
     world = filled()
     stop(world, "stopped")
-    header, row = struct.iter_unpack("=9Q", world.disk.read_file(f"data/{BOUNDS_FILE}"))
+    header, row = struct.iter_unpack("=10Q", world.disk.read_file(f"data/{BOUNDS_FILE}"))
     old_format = int.from_bytes(b"bounds\x00\x01")
     world.disk.replace_file(f"data/{BOUNDS_FILE}", struct.pack("=16Q", old_format, *header[1:8], *row[:3], state, *row[4:8]))
     world.restart()
@@ -243,15 +243,34 @@ def test_transaction_keeps_its_outcome_when_its_marker_is_corrupt(how: str, outc
         assert read_committed(replica) == committed
 
 
-@pytest.mark.parametrize(
-    ("how", "outcome"), [("killed", ControlType.ABORT), ("stopped", ControlType.ABORT), ("stopped", ControlType.COMMIT)]
-)
-def test_leader_writes_the_marker_again_that_its_log_lost_at_the_end(how: str, outcome: ControlType) -> None:
+@pytest.mark.parametrize("is_marker_truncated", [False, True])
+def test_transaction_that_was_open_stays_open_when_the_log_loses_its_end(is_marker_truncated: bool) -> None:
+    world = LogWorld(ONE_SEGMENT)
+    marker_offset = write_transaction(world, b"first", ControlType.COMMIT if is_marker_truncated else None, sequence=0)
+    if is_marker_truncated:
+        world.log.truncate_to(marker_offset)
+    path, position = place_of(world, world.append(b"unrelated").base_offset)
+    stop(world, "killed")
+    world.disk.shorten_externally(path, position)
+    world.restart()
+    world.log.accept_end(leader_epoch=0)
+    assert world.log.producers.open_transactions() == [(7, 0)]
+
+
+@pytest.mark.parametrize("restarts", [1, 2])
+@pytest.mark.parametrize("how", STOPS)
+@pytest.mark.parametrize(("outcome", "keeps_index"), [(ControlType.COMMIT, True), (ControlType.ABORT, True), (ControlType.ABORT, False)])
+def test_leader_writes_the_marker_again_that_its_log_lost_at_the_end(
+    outcome: ControlType, keeps_index: bool, how: str, restarts: int
+) -> None:
     world = LogWorld(ONE_SEGMENT)
     path, position = place_of(world, write_transaction(world, b"first", outcome, sequence=0))
     stop(world, how)
-    world.disk.shorten_externally(path, position)
-    world.restart()
+    world.disk.shorten_externally(path, position + 40)
+    if not keeps_index:
+        world.disk.delete(path.replace(".log", ".txnindex"))
+    for _ in range(restarts):
+        world.restart()
     world.log.accept_end(leader_epoch=0)
     write_transaction(world, b"second", ControlType(1 - outcome), sequence=1)
     assert read_committed(world) == [b"first" if outcome is ControlType.COMMIT else b"second"]

@@ -1,8 +1,8 @@
 """Decides how the transactions ended whose markers may have been in a hole.
 
-Without its marker, a transaction would stay open, and the next marker of its producer would end it, perhaps with the other outcome. Three
+Without its marker, a transaction would stay open, and the next marker of its producer would end it, perhaps with the other outcome. Four
 things survive the marker: the entry of an aborted transaction in the transaction index, a later producer snapshot in which the transaction
-is no longer open, and often the header of the corrupt marker itself.
+is no longer open, the decided offset in `log-bounds`, and often the header of the corrupt marker itself.
 
 Invariant: a transaction counts as committed only if the transaction indexes are known to be complete, and do not list it. If an index is
 lost too, nothing shows the outcome, and `read_committed` consumers do not get the transaction's records until a replica fills the hole.
@@ -32,8 +32,13 @@ class KnownAborts:
         return [entry for entry in self.entries if hole.start_offset <= entry.last_offset < hole.end_offset]
 
 
-def lost_markers(hole: Hole, before: ProducerStates, after: ProducerStates | None, aborts: KnownAborts) -> tuple[LostMarker, ...]:
-    """Returns the markers that a hole had for the transactions which were open `before` it. `after` is any state from after the hole."""
+def lost_markers(
+    hole: Hole, before: ProducerStates, after: ProducerStates | None, aborts: KnownAborts, *, decided_offset: int = 0
+) -> tuple[LostMarker, ...]:
+    """Returns the markers that a hole had for the transactions which were open `before` it.
+
+    `after` is any state from after the hole. The transactions that began below `decided_offset` are known to have ended in the hole.
+    """
     markers = []
     taken_offsets = {entry.last_offset for entry in aborts.within(hole)}
     free_offsets = (offset for offset in reversed(range(hole.start_offset, hole.end_offset)) if offset not in taken_offsets)
@@ -50,7 +55,7 @@ def lost_markers(hole: Hole, before: ProducerStates, after: ProducerStates | Non
             continue
         # If the true marker comes after the hole, an earlier one with the same outcome changes nothing.
         has_ended_since = bool(later_aborts) if after is None else _is_closed(producer, after)
-        has_ended = has_ended_since or producer.producer_id in hole.marker_producer_ids
+        has_ended = has_ended_since or first_offset < decided_offset or producer.producer_id in hole.marker_producer_ids
         offset = next(free_offsets, None) if has_ended and hole.may_have_markers else None
         if offset is not None:
             markers.append(_marker(producer, offset, ControlType.COMMIT if aborts.is_complete else ControlType.ABORT))

@@ -173,7 +173,9 @@ def deriving_state(
     replay = Replay(disk, log, lambda: aborts, current=None)
     yield from replay.replaying()
     if lost_end is not None and lost_end.start_offset == end_offset:
-        log.lost_markers = lost_markers(lost_end, replay.producers, state_after_end, aborts)
+        # Without a checksum, nothing shows that a transaction which ended among the lost records was not aborted.
+        decided_offset = expected.bounds.decided_offset if expected.bounds.index_checksum else 0
+        log.lost_markers = lost_markers(lost_end, replay.producers, state_after_end, aborts, decided_offset=decided_offset)
     producer_snapshots.delete_after(disk, log.directory, end_offset)
     if replay.has_holes:  # The newest snapshot also knows the batches in the holes.
         yield from log.reloading_producers()

@@ -112,6 +112,8 @@ class LogVerification:
         """Checks the end of a log that has just been opened."""
         if expected is None:
             return
+        log.decided_offset = expected.bounds.decided_offset
+        log.expected_index_checksum = expected.bounds.index_checksum
         if log.offline_reason is not None:
             self.incomplete[log.key] = None
             log.expected_end_offset = expected.bounds.end_offset

@@ -20,6 +20,11 @@ from raftkafka.storage.damage.holes import Availability
 Logs = Mapping[PartitionKey, Mapping[int, NotableLog]]
 """The damaged logs and those without a leader, by partition and node."""
 
+_OPEN_TRANSACTIONS = (
+    "An open transaction whose marker is lost blocks read_committed consumers, and the next commit or abort of its producer decides it\n"
+    "again. To abort it instead, run `kafka-transactions abort --topic TOPIC --partition N --start-offset OFFSET` after the election."
+)
+
 
 def notable_logs(snapshot: Snapshot) -> Logs:
     """Returns the logs that the nodes have described."""
@@ -69,12 +74,15 @@ def consent_report(view: ClusterView, logs: Logs, *, everything: bool) -> str:
             end_offset = known_end_offset(reports)
             node_id = next(node_id for node_id, report in reports.items() if report.expected_end_offset == end_offset)
             lines.append(
-                f"{partition.id} has no leader, because every replica lacks acknowledged records. The log of node {node_id} had ended at "
-                f"offset {end_offset}, and now ends at {reports[node_id].end_offset}."
+                f"{partition.id} has no leader, because every replica lacks acknowledged records. The log end offset of node {node_id} "
+                f"was {end_offset}, and is now {reports[node_id].end_offset}."
             )
     if not lines:
         return ""
-    remedy = "If you have the missing files, stop that node, put them back and start it. No record is then lost."
+    remedy = (
+        "If you have the missing files of any replica, stop its node, copy them into the partition's directory and start the node.\n"
+        "That directory exists again, even if you had moved it away."
+    )
     return "\n".join([*_bounded(lines, everything=everything), remedy])
 
 
@@ -95,9 +103,10 @@ def unclean_election_report(layout: ClusterLayout, view: ClusterView, logs: Logs
     losses = [f"- {partition.id}: {_loss(partition, view, logs)}" for partition in electable]
     return "\n".join(
         [
-            "An unclean election continues without the missing records. New records then reuse their offsets, and a transaction that",
-            "ended among them is open again. It would lose:",
+            "An unclean election continues without the missing records. New records then reuse their offsets, and you must restart the",
+            "idempotent producers that wrote them. It would lose:",
             *_bounded(losses, everything=everything),
+            *([_OPEN_TRANSACTIONS] if any(_open_transactions(partition, view, logs) for partition in electable) else []),
             "To accept that loss, run:",
             f"  {own_name()} {shlex.join(words)}",
         ]
@@ -105,18 +114,33 @@ def unclean_election_report(layout: ClusterLayout, view: ClusterView, logs: Logs
 
 
 def _loss(partition: PartitionView, view: ClusterView, logs: Logs) -> str:
-    """Says which replica an unclean election would choose, and which offsets it lacks."""
+    """Says which replica an unclean election would choose, and which offsets and markers it lacks."""
     reports = _reports(partition, view, logs)
-    compares_logs = partition.awaits_log_comparison and bool(reports)
-    winner = best_logs(reports)[0] if compares_logs else NodeId(_live_replicas(partition, view)[0])
+    winner = _winner(partition, view, logs)
     if winner not in reports:
         return f"any record that node {winner} lacks."
     end_offset = reports[winner].end_offset
     elected = f"Node {winner} would lead."
+    if first_offsets := _open_transactions(partition, view, logs):
+        elected += f" Transactions would be open from {_noun(len(first_offsets))} {listed(list(map(str, first_offsets)))}."
     if awaits_consent(partition, view, logs):
-        return f"the offsets {_offsets(end_offset, known_end_offset(reports))}. {elected}"
+        known_end = known_end_offset(reports)
+        return f"{_noun(known_end - end_offset)} {_offsets(end_offset, known_end)}. {elected}"
     absent = [node_id for node_id in partition.awaited if node_id not in reports]
     return f"any records from offset {end_offset} on, which {_any_of(absent)} may have. {elected}"
+
+
+def _winner(partition: PartitionView, view: ClusterView, logs: Logs) -> NodeId:
+    """Returns the replica that an unclean election would choose."""
+    reports = _reports(partition, view, logs)
+    compares_logs = partition.awaits_log_comparison and bool(reports)
+    return best_logs(reports)[0] if compares_logs else NodeId(_live_replicas(partition, view)[0])
+
+
+def _open_transactions(partition: PartitionView, view: ClusterView, logs: Logs) -> list[int]:
+    """Returns the first offsets of the transactions that would be open after an unclean election."""
+    log = logs.get(partition.key, {}).get(_winner(partition, view, logs))
+    return [] if log is None else log.open_transaction_offsets
 
 
 def _reports(partition: PartitionView, view: ClusterView, logs: Logs) -> dict[NodeId, LogReport]:
@@ -145,6 +169,10 @@ def _live_replicas(partition: PartitionView, view: ClusterView) -> list[int]:
 
 def _offsets(start_offset: int, end_offset: int) -> str:
     return str(start_offset) if end_offset == start_offset + 1 else f"{start_offset} to {end_offset - 1}"
+
+
+def _noun(offset_count: int) -> str:
+    return "the offset" if offset_count == 1 else "the offsets"
 
 
 def _any_of(node_ids: Sequence[int]) -> str:

@@ -144,7 +144,7 @@ def restore_security(layout: ClusterLayout) -> None:
 def report_deleted_logs(node: NodeLayout) -> None:
     """Prints a notice if a partition's log was deleted from a stopped node. The node finds that out itself when it starts."""
     if deleted := deleted_logs_of(node):
-        _notice(f"{deleted}. Node {node.node_id} copies the records from another replica. Without one, they are lost.")
+        _notice(f"{deleted}. Node {node.node_id} copies the records from another replica, if one has them.")
 
 
 def report_deleted_metadata_log(node: NodeLayout) -> None:

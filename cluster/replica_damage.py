@@ -31,7 +31,8 @@ def damaged_replicas_report(node: NodeLayout) -> str:
     current_run = tail.rpartition(_FIRST_EVENT)[2]
     findings = []
     for finding, pattern in _EVENTS.items():
-        partitions = sorted({(topic.decode(errors="replace"), int(index)) for topic, index in pattern.findall(current_run)})
+        found = {(topic.decode(errors="replace"), int(index)) for topic, index in pattern.findall(current_run)}
+        partitions = sorted(found, key=lambda partition: (partition[0].startswith("__"), partition))  # Internal topics come last.
         if partitions:
             findings.append(f"{finding}: {listed([f'{topic}-{index}' for topic, index in partitions])}")
     if not findings:

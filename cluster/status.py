@@ -118,7 +118,7 @@ def _no_controller_report(layout: ClusterLayout, snapshot: Snapshot) -> str:
     elif any(node.report.cut for node in snapshot.nodes):
         problem = "There is no active controller, and a network partition separates the nodes."
     else:
-        problem = "No node responds that reaches an active controller."
+        problem = "The running nodes have no active controller, so they cannot describe the cluster."
     partitions = counted(len(snapshot.partitions), "partition") if snapshot.has_metadata else "the partitions"
     return f"{problem}\nThe leaders and ISRs of {partitions} are unknown. {logs}"
 

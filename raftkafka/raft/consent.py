@@ -65,7 +65,7 @@ class RecoveryPlan:
         known = f" (at least {count} {'entry' if count == 1 else 'entries'})" if count > 0 else ", if there were any"
         return (
             f"This loses the metadata changes from offset {self.end_offset} on{known}, such as new topics, configs and leader elections. "
-            "The partitions of a lost topic are kept as stray logs."
+            "The partitions of a lost topic are kept as stray logs, and a topic whose deletion is lost returns without its records."
         )
 
 

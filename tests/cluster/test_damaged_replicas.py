@@ -191,7 +191,7 @@ def test_partition_whose_acknowledged_records_are_on_no_replica_waits_for_the_op
         assert consume(cluster, "t", 31) == [*VALUES[:30], b"new"]
     else:
         wait_until(lambda: loss in status_of(cluster.layout).text, what="the status")
-        assert f"The log of node {leader} had ended at offset 100, and now ends at 0." in status_of(cluster.layout).text
+        assert f"The log end offset of node {leader} was 100, and is now 0." in status_of(cluster.layout).text
         cluster.stop(leader)
         shutil.move(tmp_path / "saved", segment)
         cluster.start(leader)

@@ -18,6 +18,7 @@ from raftkafka.protocol.messages.describe_failures import (
     UnreadableOffsets,
 )
 from raftkafka.storage.damage.holes import LogDamage
+from raftkafka.storage.partition_log import PartitionLog
 
 API_KEY = ApiKey.DESCRIBE_FAILURES
 
@@ -50,9 +51,15 @@ def _notable_logs(services: Services) -> list[NotableLog]:
                 expected_end_offset=report.expected_end_offset,
                 holes=holes,
                 availability=int(damage.availability),
+                open_transaction_offsets=_open_transaction_offsets(partition.log),
             )
         )
     return found
+
+
+def _open_transaction_offsets(log: PartitionLog) -> list[int]:
+    ended = {marker.producer_id for marker in log.lost_markers}
+    return [first_offset for producer_id, first_offset in log.producers.open_transactions() if producer_id not in ended]
 
 
 def error_response(request: DescribeFailuresRequest, error: ApiError, version: int) -> DescribeFailuresResponse:

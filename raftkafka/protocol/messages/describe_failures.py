@@ -41,6 +41,8 @@ class NotableLog:
     expected_end_offset: int = field(INT64, "0+")
     holes: list[UnreadableOffsets] = field(array(UnreadableOffsets), "0+")
     availability: int = field(INT8, "0+")
+    open_transaction_offsets: list[int] = field(array(INT64), "0+")
+    """The first offset of each transaction that would be open if this log led."""
 
 
 @message("0", flexible="0+")

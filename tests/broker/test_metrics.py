@@ -11,10 +11,10 @@ from raftkafka.broker.metrics.replica_counts import ReplicaCounts, TrafficCounts
 from raftkafka.metadata.image import MetadataDelta, MetadataImage
 from raftkafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse, DeleteTopicState
 from raftkafka.protocol.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
+from raftkafka.simulation.components.replication.world import World, batch
 from raftkafka.storage.record_batch import build_batch
 from tests.broker.one_node import OneNode
 from tests.broker.records import produce_values, record
-from tests.replication.world import World, batch
 
 SAMPLE = re.compile(r'([a-z_]+)((?:\{(?:[a-zA-Z_]+="[^"\\]*",?)+\})?) (-?[0-9.e+]+|NaN)')
 

@@ -13,9 +13,9 @@ from raftkafka.coordinator.timers import Instant
 from raftkafka.metadata.records import PartitionChangeRecord
 from raftkafka.replication import values
 from raftkafka.replication.markers import MarkerEntry
+from raftkafka.simulation.components.replication.world import KEY, Node, Response, World
 from tests.coordinator.fake_session import FakeSession
 from tests.coordinator.test_runtime import Outcome, Runtime, records
-from tests.replication.world import KEY, Node, Response, World
 
 
 class CoordinatorWorld(World):

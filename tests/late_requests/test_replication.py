@@ -9,8 +9,8 @@ import pytest
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey, TopicId
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchRequestData
+from raftkafka.simulation.components.replication.world import KEY, SETTLE_MS, Response, World
 from tests.late_requests.coverage import covers
-from tests.replication.world import KEY, SETTLE_MS, Response, World
 
 
 @pytest.fixture

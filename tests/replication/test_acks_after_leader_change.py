@@ -16,8 +16,8 @@ from raftkafka.base.ids import NodeId
 from raftkafka.base.rules import Rule
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.metadata.records import PartitionChangeRecord
+from raftkafka.simulation.components.replication.world import KEY, SETTLE_MS, Node, Response, World, batch
 from raftkafka.storage.record_batch import patch_offset_and_epoch
-from tests.replication.world import KEY, SETTLE_MS, Node, Response, World, batch
 
 
 def world_with_blocked_fetches(*, nodes: int = 3, settings: BrokerSettings | None = None) -> World:

@@ -8,7 +8,7 @@ import pytest
 from raftkafka.base.errors import ErrorCode
 from raftkafka.config.topic import LogConfig
 from raftkafka.replication.delete_records import TO_HIGH_WATERMARK, DeletedRecords
-from tests.replication.world import KEY, Response, World
+from raftkafka.simulation.components.replication.world import KEY, Response, World
 
 
 @pytest.fixture

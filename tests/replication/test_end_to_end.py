@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ErrorCode
-from tests.replication.world import SETTLE_MS, World
+from raftkafka.simulation.components.replication.world import SETTLE_MS, World
 
 
 def test_records_reach_all_replicas_and_are_acknowledged() -> None:

@@ -12,7 +12,7 @@ from raftkafka.protocol.fetch_codec import FetchPartition, FetchRequestData
 from raftkafka.replication import fetch_context
 from raftkafka.replication.fetch_service import UNREAD_FOLLOWER_LINGER_MS
 from raftkafka.replication.values import FetchReply
-from tests.replication.world import KEY, SETTINGS, SETTLE_MS, TOPIC, Response, World, batch
+from raftkafka.simulation.components.replication.world import KEY, SETTINGS, SETTLE_MS, TOPIC, Response, World, batch
 
 
 def committed(*letters: str, nodes: int = 3, **options: object) -> World:

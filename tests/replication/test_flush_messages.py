@@ -9,7 +9,7 @@ from raftkafka.base.ids import TopicPartition
 from raftkafka.config.topic import LogConfig
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.metadata.records import ConfigRecord
-from tests.replication.world import SETTLE_MS, TOPIC, World
+from raftkafka.simulation.components.replication.world import SETTLE_MS, TOPIC, World
 
 
 def durable_world(*, nodes: int = 3, flush_messages: int = 1) -> World:

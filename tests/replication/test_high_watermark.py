@@ -8,8 +8,8 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
 from raftkafka.replication.offset_queries import EARLIEST, LATEST, LATEST_TIERED, MAX_TIMESTAMP
 from raftkafka.replication.values import ListedOffset
+from raftkafka.simulation.components.replication.world import KEY, SETTLE_MS, START_MS, World, batch
 from raftkafka.storage.log_manager import STOPPING
-from tests.replication.world import KEY, SETTLE_MS, START_MS, World, batch
 
 
 def list_offset(world: World, timestamp: int, *, node_id: int = 1, replica_id: int = -1, epoch: int = -1) -> ListedOffset:
@@ -109,7 +109,7 @@ def test_request_for_two_partitions_completes_when_both_are_committed() -> None:
     world.create_topic(1, 2, 3, key=other)
     world.run()
     from raftkafka.replication.values import ProduceEntry
-    from tests.replication.world import Response
+    from raftkafka.simulation.components.replication.world import Response
 
     response = Response()
     entries = [ProduceEntry(KEY, "events", batch("a")), ProduceEntry(other, "events", batch("b"))]

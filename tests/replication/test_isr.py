@@ -8,7 +8,7 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import DirectoryId, NodeId
 from raftkafka.metadata.control_messages import AlterPartitionReply
 from raftkafka.metadata.records import BrokerDirectoriesRecord, PartitionChangeRecord
-from tests.replication.world import KEY, SETTLE_MS, Response, World
+from raftkafka.simulation.components.replication.world import KEY, SETTLE_MS, Response, World
 
 
 def lagging_follower(*, min_insync_replicas: int = 1) -> World:

@@ -7,7 +7,7 @@ import re
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
 from raftkafka.metadata.records import PartitionChangeRecord, PartitionRecord
 from raftkafka.replication.values import LeadershipGained, LeadershipLost, OpenLeaderLink
-from tests.replication.world import KEY, SETTLE_MS, START_MS, TOPIC, World
+from raftkafka.simulation.components.replication.world import KEY, SETTLE_MS, START_MS, TOPIC, World
 
 
 def test_deleting_a_topic_removes_all_replicas_and_logs() -> None:

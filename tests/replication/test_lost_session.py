@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ErrorCode
-from tests.replication.world import KEY, SETTLE_MS, World, batch
+from raftkafka.simulation.components.replication.world import KEY, SETTLE_MS, World, batch
 
 
 def isolated_leader_world() -> World:

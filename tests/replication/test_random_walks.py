@@ -1,7 +1,7 @@
 """Random walks through every change of a replica while every kind of request waits on it.
 
-`pairs.py` lists both, `walk.py` takes the steps, and `walk_clients.py` checks each success response against `history.py`.
-To repeat one walk: `python -c "from tests.replication.walk import Walk; Walk(SEED).run()"`.
+The walks are in `raftkafka/simulation/components/replication`.
+To repeat one walk: `python -c "from raftkafka.simulation.components.replication.walk import Walk; Walk(SEED).run()"`.
 """
 
 from __future__ import annotations
@@ -11,9 +11,9 @@ from collections import Counter
 import pytest
 
 from raftkafka.base.rules import NO_RULES, Rule, Rules
-from tests.replication.pairs import POSSIBLE, Change, Pair, Waiter
-from tests.replication.walk import Walk
-from tests.replication.watched_world import WatchedWorld
+from raftkafka.simulation.components.replication.pairs import POSSIBLE, Change, Pair, Waiter
+from raftkafka.simulation.components.replication.walk import Walk
+from raftkafka.simulation.components.replication.watched_world import WatchedWorld
 
 pytestmark = [pytest.mark.slow, pytest.mark.essential]
 

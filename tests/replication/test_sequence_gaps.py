@@ -6,9 +6,9 @@ import pytest
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
+from raftkafka.simulation.components.replication.world import KEY, SETTLE_MS, World, batch
 from tests.broker.one_node import OneNode
 from tests.broker.records import produce
-from tests.replication.world import KEY, SETTLE_MS, World, batch
 
 
 def send(world: World, node_id: int, sequence: int, *, epoch: int = 0) -> ErrorCode:

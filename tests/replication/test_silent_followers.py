@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from raftkafka.config.broker import BrokerSettings
-from tests.replication.world import KEY, World, batch
+from raftkafka.simulation.components.replication.world import KEY, World, batch
 
 PATIENT = BrokerSettings()
 

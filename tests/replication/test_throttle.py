@@ -19,7 +19,7 @@ from raftkafka.replication.throttle import (
     NO_LIMIT,
     ByteRate,
 )
-from tests.replication.world import KEY, TOPIC, World, batch
+from raftkafka.simulation.components.replication.world import KEY, TOPIC, World, batch
 
 BATCH = "x" * 1_000
 BATCH_BYTES = len(batch(BATCH))

@@ -10,7 +10,7 @@ from raftkafka.base.ids import PartitionKey
 from raftkafka.metadata.control_messages import PartitionTraffic
 from raftkafka.replication import traffic
 from raftkafka.replication.traffic import CountedTraffic
-from tests.replication.world import KEY, TOPIC_ID, World, batch
+from raftkafka.simulation.components.replication.world import KEY, TOPIC_ID, World, batch
 
 SIZE = len(batch("a"))
 

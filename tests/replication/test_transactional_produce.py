@@ -13,8 +13,8 @@ from raftkafka.coordinator.verification import ResultsCallback, VerificationRequ
 from raftkafka.protocol.produce_codec import ProducePartitionResult
 from raftkafka.replication.markers import MarkerEntry
 from raftkafka.replication.values import ProduceEntry, ProducerTransaction
+from raftkafka.simulation.components.replication.world import KEY, SETTLE_MS, START_MS, TOPIC, Node, World
 from raftkafka.storage.record_batch import Record, build_batch
-from tests.replication.world import KEY, SETTLE_MS, START_MS, TOPIC, Node, World
 
 OTHER_KEY = KEY._replace(partition=1)
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.replication.world import KEY, SETTLE_MS, World
+from raftkafka.simulation.components.replication.world import KEY, SETTLE_MS, World
 
 Log = tuple[tuple[int, str], ...]
 

@@ -15,7 +15,7 @@ from raftkafka.transaction.markers import MarkerQueue
 
 pytestmark = pytest.mark.slow
 
-COMPONENTS = ("log", "controller", "groups", "transactions")
+COMPONENTS = ("log", "replication", "controller", "groups", "transactions")
 
 
 def first_failure(name: str, disabled_rules: Rules = NO_RULES, *, seeds: int = 150) -> Violation | None:

@@ -13,9 +13,9 @@ from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataReques
 from raftkafka.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from raftkafka.simulation.client import Address
 from raftkafka.simulation.cluster_queries import controller_of, newest_image, running_nodes
+from raftkafka.simulation.components.replication.world import batch
 from raftkafka.simulation.network import Route
 from raftkafka.simulation.world import CLIENT_PORT, CONTROLLER_PORT
-from tests.replication.world import batch
 from tests.simulation.test_leases import has_session, idle_cluster, is_fenced
 
 pytestmark = pytest.mark.slow

@@ -13,6 +13,7 @@ from typing import Any
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import DirectoryId, NodeId, PartitionKey, random_id
 from raftkafka.base.rules import Rules
+from raftkafka.broker.quorum.metadata_publisher import snapshot_delta
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.controller import QuorumController
 from raftkafka.controller.policy import MIN_INSYNC_REPLICAS, UNCLEAN_LEADER_ELECTION
@@ -83,6 +84,8 @@ class ControllerSearch:
         self._now_ms = 1_000_000
         self._epoch = 0
         self._committed = MetadataImage(cluster_id=CLUSTER_ID)
+        self._lagging = self._committed
+        """The image of a broker that learns of changes only from the snapshots at failovers."""
         self._uncommitted: list[tuple[ImageEntry, MetadataImage]] = []
         """Each uncommitted entry, and the image after it."""
         self._request: object = None
@@ -225,6 +228,8 @@ class ControllerSearch:
         kept = self._rng.randint(0, len(self._uncommitted))
         self._walk.note(f"the controller changes, and {len(self._uncommitted) - kept} entries are lost")
         self._committed = checks.through_snapshot(self._uncommitted[kept - 1][1] if kept else self._committed)
+        checks.check_delta(self._lagging, self._committed, snapshot_delta(self._lagging, self._committed))
+        self._lagging = self._committed
         self._uncommitted = []
         self._activate(is_same_node=self._walk.chance(0.5))
 

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator
 
 from raftkafka.simulation.components.log_model import LogModel, ModelRecord
 from raftkafka.simulation.components.walk import require, require_equal
+from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.read_committed import committed_records
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import BatchHeader, batches, decode_records
@@ -52,6 +53,8 @@ def check_contents(log: PartitionLog, model: LogModel, rng: random.Random, *, wa
     _check_epochs(log, model)
     _check_timestamps(log, model, timestamps, rng)
     _check_read_committed(log, model, present, rng)
+    if model.cleanable_end:
+        _check_new_replica(log, model, present, rng)
 
 
 def read_batches(log: PartitionLog, max_bytes: int) -> Iterator[tuple[BatchHeader, list[ModelRecord]]]:
@@ -125,6 +128,25 @@ def _check_timestamps(log: PartitionLog, model: LogModel, timestamps: list[tuple
     if timestamps and model.deleted_end == 0:  # As in Apache Kafka, a deleted record in the first segment may still be the result.
         latest = max(timestamps, key=lambda each: each[0])
         require_equal(log.offset_of_max_timestamp(), latest, "timestamps", "the (timestamp, offset) of the max timestamp")
+
+
+def _check_new_replica(log: PartitionLog, model: LogModel, present: Iterable[int], rng: random.Random) -> None:
+    """Copies a compacted log to an empty replica, which has no snapshot and no index, and must still see how each transaction ended."""
+    disk = SimDisk()
+    disk.make_dir(log.directory)
+    replica = PartitionLog(
+        disk=disk, directory=log.directory, topic=log.topic, partition=log.partition, topic_id=log.key.topic_id, config=log.config
+    )
+    offset = log.first_batch_offset()
+    replica.truncate_fully_and_start_at(offset)
+    while (read := log.read(max(offset, log.log_start_offset), max_bytes=max(FETCH_BYTES))).size_bytes:
+        for buffer in read.records:
+            replica.append_as_follower(buffer)
+        offset = read.next_offset
+    still_open = {each.producer_id for each in model.transactions if each.marker_offset is None}
+    for producer_id, first_offset in replica.producers.open_transactions():
+        require(producer_id in still_open, "new-replica", f"a copy of the log has an open transaction from offset {first_offset}")
+    _check_read_committed(replica, model, present, rng)
 
 
 def _check_read_committed(log: PartitionLog, model: LogModel, present: Iterable[int], rng: random.Random) -> None:

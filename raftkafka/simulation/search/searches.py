@@ -13,6 +13,7 @@ import attrs
 from raftkafka.base.rules import Rules
 from raftkafka.simulation.components import controller_search, group_search, log_search, transaction_search
 from raftkafka.simulation.components.raft import simulation as raft_simulation
+from raftkafka.simulation.components.replication import walk as replication_walk
 from raftkafka.simulation.disk_cases import simulated as disk_cases
 
 CLUSTER = "cluster"
@@ -34,6 +35,7 @@ class Search:
 
 SEARCHES: Mapping[str, Search] = {
     "log": Search(run=log_search.run_seed, weight=10, seeds_per_job=20),
+    "replication": Search(run=replication_walk.run_seed, weight=12, seeds_per_job=8),
     "controller": Search(run=controller_search.run_seed, weight=6, seeds_per_job=15),
     "raft": Search(run=raft_simulation.search_seed, weight=6),
     "groups": Search(run=group_search.run_seed, weight=7, seeds_per_job=20),

@@ -23,13 +23,23 @@ from raftkafka.config.topic import NO_LIMIT, LogConfig
 from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC
 from raftkafka.metadata.image import PartitionRegistration
 from raftkafka.metadata.records import PartitionChangeRecord
-from tests.replication.walk_clients import Clients
-from tests.replication.watched_world import DIRECTORIES, MIN_ISR, TIMEOUT_MS, Broker, WatchedWorld
-from tests.replication.world import SETTINGS, TOPIC
+from raftkafka.simulation.codecs import deterministic_codecs
+from raftkafka.simulation.components.replication.walk_clients import Clients
+from raftkafka.simulation.components.replication.watched_world import DIRECTORIES, MIN_ISR, TIMEOUT_MS, Broker, WatchedWorld
+from raftkafka.simulation.components.replication.world import SETTINGS, TOPIC
+from raftkafka.simulation.limits import draw_limits, shrunk_limits
 
 NODES = (NodeId(1), NodeId(2), NodeId(3))
 TOPICS = (TOPIC, SHARE_STATE_TOPIC)
 STEPS = 80
+
+
+def run_seed(seed: int, disabled_rules: Rules) -> None:
+    """Runs one walk, in most seeds with shrunk limits. Raises `AssertionError` if it violates an invariant."""
+    limits = draw_limits(f"{seed}/replication")
+    limits.pop("LAST_EPOCH", None)  # The session epochs of the walk's share consumers do not wrap around.
+    with deterministic_codecs(), shrunk_limits(limits):
+        Walk(seed, disabled_rules).run()
 
 
 class Walk:
@@ -48,7 +58,7 @@ class Walk:
         self.world.records_per_image = rng.choice((1, 1_000))
         self.clients = Clients(self.world, rng)
         self.keys: dict[str, PartitionKey] = {}
-        self.slow_disks: set[int] = set()
+        self.slow_disks: set[NodeId] = set()
         self.plan: deque[Callable[[], None]] = deque()
         """Steps that belong together. Random steps still come between them."""
         self._topic_numbers = itertools.count(1)
@@ -60,6 +70,8 @@ class Walk:
             self.work_on_disk: 4,
             self.partition_network: 2,
             self.delay_metadata: 1,
+            self.delay_controller_responses: 2,
+            self.bounce_follower: 2,
             self.lose_session: 1,
             self.slow_down_disk: 2,
             partial(self.under_load, self.elect): 2,
@@ -248,6 +260,24 @@ class Walk:
     def delay_metadata(self) -> None:
         self.world.metadata_delayed.add(self.any_broker().node_id)
 
+    def delay_controller_responses(self) -> None:
+        """Holds back the responses to ISR proposals, or delivers those that were held back. The metadata overtakes them."""
+        if self.world.held_responses is None:
+            self.world.held_responses = []
+        else:
+            self.world.release_responses()
+
+    def bounce_follower(self) -> None:
+        """Plans to fence and unfence a follower, and then to change the ISR or the leader epoch again while it rejoins."""
+        topic = self.any_topic()
+        followers = [each for each in NODES if each != self.registration(topic).leader and each not in self.world.down]
+        if self.plan or not followers:
+            return
+        follower = self.rng.choice(followers)
+        self.plan += [partial(self.take_out, follower), partial(self.world.fence, follower, fenced=False)]
+        self.plan += [self.rng.choice((self.delay_controller_responses, self.delay_metadata, self.deliver)), self.run_briefly]
+        self.plan += [self.rng.choice((self.fence, partial(self.reassign, topic), partial(self.elect, topic))), self.deliver, self.heal]
+
     def lose_session(self) -> None:
         broker = self.any_broker()
         broker.has_session = False
@@ -284,6 +314,7 @@ class Walk:
         world.heal()
         world.metadata_delayed.clear()
         world.publish()
+        world.release_responses()
         for broker in world.running():
             broker.has_session = True
             broker.tick()
@@ -385,6 +416,8 @@ class Walk:
                 if partition is None or partition.log.offline_reason is not None:
                     continue
                 assert partition.log.log_start_offset <= partition.high_watermark <= partition.log.log_end_offset
+                applied = broker.node.image.partition(key)
+                assert applied is None or partition.partition_epoch >= applied.partition_epoch, "a partition epoch went back"
                 leader = partition.leader
                 if leader is not None and leader.epoch == self.registration(topic).leader_epoch:
                     assert self.registration(topic).leader == broker.node_id

@@ -194,6 +194,8 @@ class World:
         self.alter_requests: list[tuple[Node, AlterPartition]] = []
         self.controller_responds = True
         self.slow_replies = False
+        self.held_responses: list[tuple[Node, AlterPartitionReply]] | None = None
+        """The controller's responses that wait for `release_responses`, or None if responses are not held back."""
         self.records_per_image = 1
         self.min_insync_replicas = min_insync_replicas
         self.metadata_delayed: set[int] = set()
@@ -325,6 +327,8 @@ class World:
         self.down.add(node_id)
         self.queue = deque(entry for entry in self.queue if node_id not in entry[:2])
         self.alter_requests = [entry for entry in self.alter_requests if entry[0].node_id != node_id]
+        if self.held_responses is not None:
+            self.held_responses = [entry for entry in self.held_responses if entry[0].node_id != node_id]
         self.nodes[node_id].links = {}
         for node in self.nodes.values():
             if node.links.pop(NodeId(node_id), None) is not None and node.node_id not in self.down:
@@ -477,11 +481,19 @@ class World:
                 continue
             results.append(self._alter(node, key, item.new_isr, item.leader_epoch, item.partition_epoch))
         reply = AlterPartitionReply(partitions=tuple(results))
-        if self.slow_replies:
+        if self.held_responses is not None:
+            self.held_responses.append((node, reply))
+        elif self.slow_replies:
             self.queue.append((node.node_id, node.node_id, lambda: self._replied(node, reply)))
         else:
             self._replied(node, reply)
         self.publish()
+
+    def release_responses(self) -> None:
+        """Delivers the controller's responses that were held back, and holds back no more."""
+        held, self.held_responses = self.held_responses, None
+        for node, reply in held or ():
+            self._replied(node, reply)
 
     def _replied(self, node: Node, reply: AlterPartitionReply) -> None:
         node.manager.alter_partition_reply(reply, self.now_ms)

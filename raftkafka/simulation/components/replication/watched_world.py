@@ -30,10 +30,10 @@ from raftkafka.replication.partition import Partition
 from raftkafka.replication.values import FetchDone, FetchReply
 from raftkafka.share.coordinator import ShareCoordinator
 from raftkafka.share.leader import ShareLeader
+from raftkafka.simulation.components.replication.history import Entry, History, entries_in
+from raftkafka.simulation.components.replication.pairs import IMPOSSIBLE, Change, Pair, Waiter
+from raftkafka.simulation.components.replication.world import Node, World
 from raftkafka.storage.partition_log import PartitionLog
-from tests.replication.history import Entry, History, entries_in
-from tests.replication.pairs import IMPOSSIBLE, Change, Pair, Waiter
-from tests.replication.world import Node, World
 
 DIRECTORIES = ("one", "two")
 MIN_ISR = 2

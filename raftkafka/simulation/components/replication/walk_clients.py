@@ -17,6 +17,7 @@ from raftkafka.coordinator import verification
 from raftkafka.coordinator.share_states import ShareKey, ShareStateRequest, StateApi
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchRequestData
 from raftkafka.protocol.messages import share_acknowledge, share_fetch
+from raftkafka.protocol.messages.share_fetch import PartitionData
 from raftkafka.protocol.produce_codec import ProducePartitionResult
 from raftkafka.replication.delete_records import DeletedRecords
 from raftkafka.replication.markers import MarkerEntry
@@ -24,11 +25,11 @@ from raftkafka.replication.partition import Partition
 from raftkafka.replication.values import FetchReply, ProduceEntry, ProducerTransaction
 from raftkafka.share.share_partition import AcknowledgeType
 from raftkafka.share.state_records import decode_state, read_key
+from raftkafka.simulation.components.replication.history import Entry, entries_in
+from raftkafka.simulation.components.replication.pairs import Waiter
+from raftkafka.simulation.components.replication.watched_world import TIMEOUT_MS, Broker, Request, WatchedWorld
+from raftkafka.simulation.components.replication.world import TOPIC
 from raftkafka.storage.record_batch import Record, build_batch
-from tests.replication.history import Entry, entries_in
-from tests.replication.pairs import Waiter
-from tests.replication.watched_world import TIMEOUT_MS, Broker, Request, WatchedWorld
-from tests.replication.world import TOPIC
 
 GROUP = "workers"
 TRANSACTION = ProducerTransaction(transactional_id="orders", has_own_epoch=False, knows_abortable=True)
@@ -299,7 +300,7 @@ class Clients:
         """Returns one of the member's records, if it has any."""
         return [member.acquired.pop(self._rng.randrange(len(member.acquired)))] if member.acquired else []
 
-    def _check_acquired(self, broker: Broker, key: PartitionKey, member: Member, result: share_fetch.PartitionData) -> None:
+    def _check_acquired(self, broker: Broker, key: PartitionKey, member: Member, result: PartitionData) -> None:
         leader_epoch = broker.node.partition(key).leader_epoch
         for entry in entries_in(result.records or b""):
             self._world.histories[key].require_committed(entry, f"a share consumer gets a record from broker {broker.node_id}")

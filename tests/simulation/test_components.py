@@ -15,7 +15,7 @@ from raftkafka.transaction.markers import MarkerQueue
 
 pytestmark = pytest.mark.slow
 
-COMPONENTS = ("log", "replication", "controller", "groups", "transactions")
+COMPONENTS = ("log", "replication", "controller", "groups", "transactions", "shares")
 
 
 def first_failure(name: str, disabled_rules: Rules = NO_RULES, *, seeds: int = 150) -> Violation | None:
@@ -48,6 +48,9 @@ def test_component_agrees_with_its_model(name: str) -> None:
         ("transactions", Rule.DECIDE_BEFORE_MARKERS),
         ("transactions", Rule.REJECT_STALE_END_TXN),
         ("transactions", Rule.FENCE_OLDER_EPOCH),
+        ("shares", Rule.WRITE_ACKNOWLEDGEMENTS),
+        ("shares", Rule.WRITE_SHARE_START),
+        ("shares", Rule.COUNT_RELEASES),
     ],
     ids=lambda each: getattr(each, "value", each),
 )

@@ -15,7 +15,7 @@ from raftkafka.transaction.markers import MarkerQueue
 
 pytestmark = pytest.mark.slow
 
-COMPONENTS = ("log", "replication", "controller", "groups", "transactions", "shares")
+COMPONENTS = ("log", "replication", "controller", "groups", "transactions", "shares", "fetch-sessions")
 
 
 def first_failure(name: str, disabled_rules: Rules = NO_RULES, *, seeds: int = 150) -> Violation | None:

@@ -11,7 +11,14 @@ from collections.abc import Callable, Mapping
 import attrs
 
 from raftkafka.base.rules import Rules
-from raftkafka.simulation.components import controller_search, group_search, log_search, share_search, transaction_search
+from raftkafka.simulation.components import (
+    controller_search,
+    fetch_session_search,
+    group_search,
+    log_search,
+    share_search,
+    transaction_search,
+)
 from raftkafka.simulation.components.raft import simulation as raft_simulation
 from raftkafka.simulation.components.replication import walk as replication_walk
 from raftkafka.simulation.disk_cases import simulated as disk_cases
@@ -41,5 +48,6 @@ SEARCHES: Mapping[str, Search] = {
     "groups": Search(run=group_search.run_seed, weight=7, seeds_per_job=20),
     "transactions": Search(run=transaction_search.run_seed, weight=3, seeds_per_job=30),
     "shares": Search(run=share_search.run_seed, weight=3, seeds_per_job=25),
+    "fetch-sessions": Search(run=fetch_session_search.run_seed, weight=2, seeds_per_job=25),
     "disks": Search(run=disk_cases.run_seed, weight=15),
 }

@@ -79,8 +79,9 @@ def update_member(
     if before != member or member_id not in group.members:
         draft.put(MemberChange(member_id, member))
     has_new_topics, has_new_regex = before.topics != member.topics, before.regex != member.regex
-    # An expression that is not resolved yet matches nothing, so it changes the group only when `resolve_regex` finds topics.
+    # An expression that is not resolved yet matches nothing, so it changes the group only in `resolve_regex`.
     is_resolved = not member.regex or member.regex in group.regexes
+    has_lost_topics = has_new_regex and not group.subscribed_topics_of(before) <= group.subscribed_topics_of(member)
     refresh_group_epoch(draft, table.topics, changed=has_new_topics or (has_new_regex and is_resolved))
     if group.epoch > group.target_epoch and group.pacing.may_assign(intervals, members=len(group.members), now_ms=instant.now_ms):
         if not is_large(group, table.topics):
@@ -105,7 +106,7 @@ def update_member(
         draft.put(CurrentAssignmentChange(member_id, after))
         group.pacing.changed_ms = instant.now_ms
     if member.regex:
-        resolve_regex(draft, member.regex, table.topics, client, instant)
+        resolve_regex(draft, member.regex, table.topics, client, instant, has_lost_topics=has_lost_topics)
     return after
 
 

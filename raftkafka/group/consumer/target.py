@@ -33,11 +33,13 @@ US_PER_SUBSCRIPTION = 3
 """The estimated CPU time, in microseconds, to prepare one member for the assignor."""
 
 
-def resolve_regex(draft: ConsumerDraft, regex: str, topics: TopicResolver, client: Client | None, instant: Instant) -> None:
+def resolve_regex(
+    draft: ConsumerDraft, regex: str, topics: TopicResolver, client: Client | None, instant: Instant, *, has_lost_topics: bool
+) -> None:
     """Resolves a member's regular expression, and bumps the group epoch if its topics have changed. Later heartbeats assign them.
 
     Only topics that the client may DESCRIBE match. Members with the same expression share the result, so they should have the same
-    permissions.
+    permissions. With `has_lost_topics`, the member's previous expression matched topics, whose partitions may need another owner.
     """
     group, resolutions = draft.group, draft.group.pacing.resolutions
     names, rules = topics.names(), None if client is None else client.authorizer.rules
@@ -54,7 +56,7 @@ def resolve_regex(draft: ConsumerDraft, regex: str, topics: TopicResolver, clien
     draft.put(RegexChange(regex, ResolvedRegex(topics=resolution.topics, resolved_ms=instant.wall_ms)))
     _remove_unused_regexes(draft)
     seen = metadata_hash(group.topics, topics)
-    if written is not None or resolution.topics or seen != group.metadata_hash:
+    if written is not None or resolution.topics or has_lost_topics or seen != group.metadata_hash:
         draft.put(EpochChange(group.epoch + 1, seen))
         group.pacing.changed_ms = instant.now_ms
 

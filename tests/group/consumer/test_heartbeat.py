@@ -304,6 +304,18 @@ def test_regex_subscription_follows_topic_creation_and_deletion(world: World) ->
     assert a.has == ["clicks-0", "clicks-1"]
 
 
+def test_partitions_move_when_their_owner_changes_to_a_regex_that_matches_nothing(world: World) -> None:
+    a, b = Member(world, "A", regex="ord.*"), Member(world, "B", regex="ord.*")
+    a.join()
+    b.join()
+    reconcile_all(a, b)
+    assert a.has and b.has
+    a.beat(subscribed_topic_regex="nothing-.*")
+    a.confirm()
+    reconcile_all(a, b, rounds=20)
+    assert (a.has, sorted(b.has)) == ([], orders(0, 1, 2, 3))
+
+
 class TopicAcls:
     """A mutable set of topic ACLs."""
 

@@ -8,6 +8,7 @@ Read in this order:
 - `controller_search.py` searches the controller, and `controller_checks.py` checks each of its decisions.
   `security_requests.py` adds ACLs, quotas and users.
 - `transaction_search.py` and `group_search.py` search two coordinators, which run in the host of `coordinator_host.py`.
+- `share_search.py` searches a share partition, and `fetch_session_search.py` the cache of fetch sessions.
 - `replication/` searches three replica managers with a stub controller.
 - `raft/` simulates the metadata quorum alone.
 

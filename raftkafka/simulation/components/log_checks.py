@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 
 from raftkafka.simulation.components.log_model import LogModel, ModelRecord
 from raftkafka.simulation.components.walk import require, require_equal
@@ -40,6 +40,7 @@ def check_contents(log: PartitionLog, model: LogModel, rng: random.Random, *, wa
     """Reads the whole log, and checks its records, its leader epochs, its timestamp lookups and a `read_committed` consumer."""
     present: dict[int, ModelRecord] = {}
     timestamps: list[tuple[int, int]] = []
+    marker_offsets: set[int] = set()
     history = {batch.base_offset: batch for batch in model.batches}
     for header, records in read_batches(log, rng.choice(FETCH_BYTES)):
         batch = history.get(header.base_offset)
@@ -47,9 +48,12 @@ def check_contents(log: PartitionLog, model: LogModel, rng: random.Random, *, wa
         expected = batch and (batch.next_offset, batch.leader_epoch, batch.producer_id, batch.producer_epoch, batch.base_sequence)
         require_equal(actual, expected, "log-contents", f"the header of the batch at {header.base_offset}")
         timestamps += [(record.timestamp, record.offset) for record in records if record.offset >= model.start_offset]
-        if not header.is_control:
+        if header.is_control:
+            marker_offsets.update(record.offset for record in records)
+        else:
             present.update((record.offset, record) for record in records if record.offset >= model.start_offset)
     _check_records(present, model, tombstones_expire_before_ms=wall_ms - delete_retention_ms)
+    _check_markers(marker_offsets, present, model)
     _check_epochs(log, model)
     _check_timestamps(log, model, timestamps, rng)
     _check_read_committed(log, model, present, rng)
@@ -103,6 +107,13 @@ def _check_records(present: dict[int, ModelRecord], model: LogModel, *, tombston
                 deleted.add(record.key)
             if is_cleanable and not is_aborted:
                 replaced.add(record.key)
+
+
+def _check_markers(marker_offsets: Container[int], present: Container[int], model: LogModel) -> None:
+    """Checks that compaction keeps the marker of a transaction for as long as any of its records."""
+    for batch, transaction in model.transaction_of.items():
+        if transaction.marker_offset is not None and any(record.offset in present for record in batch.records):
+            require(transaction.marker_offset in marker_offsets, "compaction", f"the batch at {batch.base_offset} has lost its marker")
 
 
 def _check_epochs(log: PartitionLog, model: LogModel) -> None:

@@ -45,7 +45,6 @@ STEPS = 120
 KEY = PartitionKey(TopicId(b"the-topic-id-16b"), 0)
 TOPIC = "events"
 IDEMPOTENT_IDS, TRANSACTIONAL_IDS = (11, 12), (21, 22, 23)
-DELETE_RETENTION_MS = 2_000
 CHECK_INTERVAL_MS = 100
 BROKER_EPOCH = 1
 TIMESTAMP_SPREAD_MS = 500
@@ -86,6 +85,7 @@ class LogSearch:
         self._policies = rng.choice(((("delete",),), (("delete",),), (("compact",),), (("delete",), ("compact",), ("compact", "delete"))))
         self._has_retention = walk.chance(0.4)
         self._expiration_ms = rng.choice((3_000, 86_400_000))
+        self._delete_retention_ms = rng.choice((0, CHECK_INTERVAL_MS, 2_000))
         self._config = self._draw_config()
         self._producer_ids = rng.sample((NO_PRODUCER_ID, *IDEMPOTENT_IDS, *TRANSACTIONAL_IDS), rng.randint(2, 5))
         self._key_count = rng.choice((2, 6, 30))
@@ -107,6 +107,7 @@ class LogSearch:
             self._retry: 3,
             self._append_invalid: 2,
             self._roll: 3,
+            self._compact: 4,
             self._begin_epoch: 2,
             self._truncate: 3,
             self._truncate_fully: 0.2,
@@ -127,7 +128,7 @@ class LogSearch:
             self.check_contents()
 
     def check_contents(self) -> None:
-        log_checks.check_contents(self._log, self._model, self._rng, wall_ms=self._wall_ms, delete_retention_ms=DELETE_RETENTION_MS)
+        log_checks.check_contents(self._log, self._model, self._rng, wall_ms=self._wall_ms, delete_retention_ms=self._delete_retention_ms)
 
     @property
     def _log(self) -> PartitionLog:
@@ -337,6 +338,15 @@ class LogSearch:
         self._walk.note(f"a segment starts at {self._model.end_offset}")
         self._log.roll()
 
+    def _compact(self) -> None:
+        """Does all that a round of the cleaner needs. Independent operations would rarely give a log the two rounds that remove a marker."""
+        if self._config.compact:
+            self._advance_high_watermark()
+            self._roll()
+            self._flush()
+            for _ in range(3):
+                self._pass_time()
+
     def _reconfigure(self) -> None:
         self._config = self._draw_config()
         self._log.configure(self._config)
@@ -345,12 +355,12 @@ class LogSearch:
         rng = self._rng
         config = LogConfig(
             cleanup_policy=rng.choice(self._policies),
-            segment_bytes=rng.choice((600, 1_500, 1 << 20)),
+            segment_bytes=rng.choice((400, 600, 1_500, 1 << 20)),
             index_interval_bytes=rng.choice((1, 150, 4_096)),
             retention_ms=rng.choice((-1, 2_000, 10_000)) if self._has_retention else -1,
             retention_bytes=rng.choice((-1, 1_500)) if self._has_retention else -1,
             min_cleanable_dirty_ratio=0.01,
-            delete_retention_ms=DELETE_RETENTION_MS,
+            delete_retention_ms=self._delete_retention_ms,
             producer_id_expiration_ms=self._expiration_ms,
         )
         self._walk.note(

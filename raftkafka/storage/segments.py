@@ -77,10 +77,10 @@ class SegmentList:
         found: TimedRecord | None = None
         segments = [segment for segment in self._segments if segment.size_bytes and segment.next_offset > log_start_offset]
         for segment in sorted(segments, key=lambda segment: segment.max_timestamp, reverse=True):
-            if found is not None and found[0] >= segment.max_timestamp:
+            if found is not None and (found.timestamp, -found.offset) > (segment.max_timestamp, -segment.base_offset):
                 break
             latest = segment.offset_of_max_timestamp()  # It may be below `max_timestamp` if no record has a header's value.
-            if latest is not None and (found is None or latest[0] > found[0]):
+            if latest is not None and (found is None or (latest.timestamp, -latest.offset) > (found.timestamp, -found.offset)):
                 found = latest
         return found
 

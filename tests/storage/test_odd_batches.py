@@ -145,6 +145,12 @@ def test_max_timestamp_lookup_ignores_overstated_headers_in_other_segments() -> 
     assert world.log.offset_of_max_timestamp() == (TIME + 1, 60)
 
 
+def test_max_timestamp_lookup_returns_the_first_record_although_a_later_segment_overstates_its_timestamp() -> None:
+    world = LogWorld()
+    copy(world, ["good"] * 20 + ["a latest time that no record has, NONE", "good"] * 10)
+    assert world.log.offset_of_max_timestamp() == (TIME + 1, 0)
+
+
 def test_disk_corruption_still_takes_the_log_offline() -> None:
     """Only a batch with a correct checksum can have come from a client."""
     world = LogWorld()

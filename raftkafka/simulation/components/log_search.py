@@ -339,7 +339,7 @@ class LogSearch:
         self._log.roll()
 
     def _compact(self) -> None:
-        """Does all that a round of the cleaner needs. Independent operations would rarely give a log the two rounds that remove a marker."""
+        """Does all that a round of the cleaner needs. Independent operations would rarely cause the two rounds that remove a marker."""
         if self._config.compact:
             self._advance_high_watermark()
             self._roll()

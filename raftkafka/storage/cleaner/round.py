@@ -102,7 +102,8 @@ class CleaningRound:
     def steps(self) -> Iterator[Step]:
         """Runs the round. Raises `CorruptRecord` for a corrupt log, `DiskError`, or `ApiError` if a swap took the log offline."""
         log = self.log
-        segments = [segment for segment in log.segments if segment.next_offset <= self.plan.end_offset]
+        # An empty active segment also ends at the plan's end, but it can get uncommitted records while the round runs.
+        segments = [segment for segment in log.segments if segment.base_offset < self.plan.end_offset]
         # An aborted transaction is indexed in the segment of its marker, which may be after the cleaned range.
         aborted = log.aborted_transactions(log.segments[0].base_offset, self.plan.end_offset)
         keys = OffsetMap(self.plan.first_dirty_offset, self._map_limit_bytes)

@@ -18,7 +18,7 @@ import attrs
 Buffer = bytes | bytearray | memoryview
 
 
-@attrs.frozen
+@attrs.define
 class FileWrite:
     """An atomic replacement of a small file. After a crash, the file has either its complete old content or its complete new content."""
 
@@ -26,6 +26,8 @@ class FileWrite:
     data: bytes
     skip_if_directory_missing: bool = False
     """If true, the write is skipped without an error when its directory has been deleted or renamed in the meantime."""
+    is_superseded: bool = attrs.field(default=False, init=False)
+    """Its owner sets this before it replaces the file with `Disk.replace_file`. This write can then no longer undo that one."""
 
 
 @attrs.frozen

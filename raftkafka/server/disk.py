@@ -164,6 +164,7 @@ class PosixDisk:
         self._directory_lock = threading.Lock()
         self._temporary: set[str] = set()
         self._temporary_lock = threading.Lock()
+        self._replace_lock = threading.Lock()
 
     @property
     def boot_id(self) -> str:
@@ -329,7 +330,7 @@ class PosixDisk:
         self.raise_if_failed(write.path)
         try:
             self._use_space(len(write.data))
-            self._replace(write.path, write.data)
+            self._replace(write)
             self._sync_directories(write.path, sync, entry_changed=True)
         except OSError:
             if not write.skip_if_directory_missing or os.path.isdir(os.path.dirname(self.absolute(write.path))):
@@ -384,16 +385,20 @@ class PosixDisk:
                 file.renamed(new_path + file.path[len(path) :])
             self._files.setdefault(new_path, {}).update(moved)
 
-    def _replace(self, path: str, data: bytes) -> None:
+    def _replace(self, write: FileWrite) -> None:
         """Replaces a file atomically. The new content is fsynced before the rename, because a rename alone does not make data durable."""
-        absolute = self.absolute(path)
+        absolute = self.absolute(write.path)
         temporary = self._take_temporary(absolute)
         try:
             try:
                 with open(temporary, "wb", buffering=0) as file:
-                    _write_fully(file.fileno(), memoryview(data), 0)
+                    _write_fully(file.fileno(), memoryview(write.data), 0)
                     sync_file(file.fileno())
-                os.replace(temporary, absolute)
+                with self._replace_lock:  # The write that supersedes this one must not come between the check and the rename.
+                    if write.is_superseded:
+                        os.unlink(temporary)
+                    else:
+                        os.replace(temporary, absolute)
             except OSError:
                 with contextlib.suppress(OSError):
                     os.unlink(temporary)  # free its space, because the disk may be full

@@ -390,7 +390,8 @@ class SimDisk:
         for write in persist.writes:
             if write.skip_if_directory_missing and not isinstance(self._find(write.path.rpartition("/")[0]), _Directory):
                 continue
-            self._replace(write.path, write.data)
+            if not write.is_superseded:
+                self._replace(write.path, write.data)
         for path in persist.syncs:
             node = self._find(path)
             if isinstance(node, _Content):

@@ -136,6 +136,14 @@ def test_open_files_follow_a_rename_of_themselves_and_of_their_directory(tmp_pat
     first.close()
 
 
+def test_superseded_write_leaves_the_newer_file(disk: PosixDisk) -> None:
+    older = FileWrite("checkpoint", b"older")
+    older.is_superseded = True
+    disk.replace_file("checkpoint", b"newer")
+    disk.persist(Persist(0, writes=(older,)))
+    assert (disk.list_dir(""), disk.read_file("checkpoint")) == (["checkpoint"], b"newer")
+
+
 def test_operations_on_missing_paths(disk: PosixDisk) -> None:
     with pytest.raises(DiskError, match="missing"):
         disk.open("missing")

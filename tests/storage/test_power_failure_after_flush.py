@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from raftkafka.base.disk import Persist
-from tests.storage.log_world import LogWorld
+from tests.storage.log_world import KEY, LogWorld
 
 
 def test_torn_batch_does_not_discredit_the_flushed_batch_before_it() -> None:
@@ -17,3 +17,19 @@ def test_torn_batch_does_not_discredit_the_flushed_batch_before_it() -> None:
     world.disk.persist(Persist(0, syncs=(path,)))
     world.power_failure(1)
     assert world.values() == [b"flushed"]
+
+
+def test_checkpoint_in_flight_does_not_raise_the_recovery_point_after_a_truncation() -> None:
+    world = LogWorld()
+    for _ in range(3):
+        world.append(b"value")
+    plan = world.log.plan_flush(3)
+    world.disk.persist(Persist(0, writes=world.log.take_writes(), syncs=plan.syncs))
+    world.log.flushed(3)
+    world.manager.checkpoint({KEY: 3})
+    in_flight = [output for output in world.manager.drain() if isinstance(output, Persist)]
+    world.log.truncate_to(1)
+    for persist in in_flight:
+        world.disk.persist(persist)
+    assert in_flight
+    assert b"events 0 3" not in world.disk.read_file("data/recovery-point-offset-checkpoint")

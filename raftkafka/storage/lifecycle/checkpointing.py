@@ -18,7 +18,6 @@ from raftkafka.base.disk import Disk, FileWrite
 from raftkafka.base.errors import DiskError
 from raftkafka.base.ids import PartitionKey, TopicPartition
 from raftkafka.base.never import NEVER_MS
-from raftkafka.storage.checkpoints import RECOVERY_POINT_FILE
 from raftkafka.storage.directories.log_directory import CHECKPOINTS, LogDirectory
 from raftkafka.storage.directories.placement import LogPlacement
 from raftkafka.storage.lifecycle.flushes import Flush, LogFlushes
@@ -158,11 +157,9 @@ class LogCheckpoints:
     def replace_now(self, directory: LogDirectory) -> None:
         """Writes the checkpoints synchronously. This blocks the node, so it is only for rare cases that cannot wait."""
         previous = directory.last_checkpoint
-        for path in filter(self._flushes.is_replacing, map(directory.file, CHECKPOINTS)):
+        for path in filter(self._flushes.supersede, map(directory.file, CHECKPOINTS)):
             directory.not_written(path)
         for write in directory.changed_checkpoints():
             self._disk.replace_file(write.path, write.data)
-            if self._flushes.is_replacing(write.path):  # An older write is in flight and could overwrite this one.
-                self._flushes.begin(Flush(directory=directory), writes=[write])
-        if directory.last_checkpoint is not previous and not self._flushes.is_replacing(directory.file(RECOVERY_POINT_FILE)):
+        if directory.last_checkpoint is not previous:
             directory.mark_durable(directory.last_checkpoint)

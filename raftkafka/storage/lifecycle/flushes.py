@@ -47,6 +47,7 @@ class LogFlushes:
         self._in_flight: dict[int, Flush] = {}
         self._requested_in_flight: set[int] = set()
         self._replacing: dict[str, int] = {}
+        self._writes: dict[int, Sequence[FileWrite]] = {}
         self._held: deque[Persist] = deque()
         self._wanted: dict[PartitionKey, PartitionLog] = {}
 
@@ -70,13 +71,16 @@ class LogFlushes:
         self._next_token += 1
         self._in_flight[token] = flush
         of_logs = [write for log, _ in flush.logs for write in log.take_writes()]
-        self._held.append(Persist(token, writes=(*of_logs, *writes), syncs=tuple(syncs)))
+        persist = Persist(token, writes=(*of_logs, *writes), syncs=tuple(syncs))
+        self._writes[token] = persist.writes
+        self._held.append(persist)
         self._emit_possible()
         return token
 
     def ended(self, token: int) -> Flush:
         """Handles the success or failure of a `Persist`, and returns its `Flush`."""
         self._requested_in_flight.discard(token)
+        del self._writes[token]
         self._replacing = {path: other for path, other in self._replacing.items() if other != token}
         self._emit_possible()
         return self._in_flight.pop(token)
@@ -94,9 +98,12 @@ class LogFlushes:
                 self._replacing.update((path, persist.token) for path in paths)
                 self._emit(persist)
 
-    def is_replacing(self, path: str) -> bool:
-        """Returns whether a queued or in-flight `Persist` replaces this file."""
-        return path in self._replacing or any(write.path == path for persist in self._held for write in persist.writes)
+    def supersede(self, path: str) -> bool:
+        """Cancels the queued and in-flight writes of a file, which the caller must replace at once. Returns whether there were any."""
+        pending = [write for writes in self._writes.values() for write in writes if write.path == path]
+        for write in pending:
+            write.is_superseded = True
+        return bool(pending)
 
     def deadline_ms(self) -> int:
         """Returns when `tick` must be called next."""

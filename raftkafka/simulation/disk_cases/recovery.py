@@ -114,8 +114,8 @@ class Operator:
     def _recover_quorum(self) -> bool:
         """Repairs the metadata logs, if the voters that still have an intact one are no majority."""
         changes = [change for change in self._disks.changes if _destroys_metadata(change)]
-        node_ids = sorted({change.node_id for change in changes})
-        if self._case.node_count - len(node_ids) > self._case.node_count // 2:
+        untrusted = {change.node_id for change in self._disks.changes if change.is_whole_backup or change in changes}
+        if not changes or self._case.node_count - len(untrusted) > self._case.node_count // 2:
             return False
         self._say("stop all nodes")
         self._runtime.stop(self._case.node_ids, Shutdown.KILL)

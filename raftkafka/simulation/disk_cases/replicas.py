@@ -34,6 +34,7 @@ class Replicas:
         self._left: dict[str, dict[int, set[BatchId]]] = {topic: {} for topic in TOPICS}
         """The batches of each replica after the last change to the disks."""
         self._power_loss_offsets: dict[str, int] = {}
+        self._first_power_loss_offsets: dict[str, int] = {}
         self._unnoticed_aborts: dict[int, set[int]] = {node_id: set() for node_id in case.replicas}
 
     def read(self, topic: str) -> Logs:
@@ -74,8 +75,14 @@ class Replicas:
             self._left[topic] = {node_id: log.ids for node_id, log in after[topic].items()}
             if unprotected := list(filter(self._may_lead_without_comparison, self._recovery_points)):
                 self._power_loss_offsets[topic] = min(self._truncation_offset(node_id, topic) for node_id in unprotected)
+                self._first_power_loss_offsets.setdefault(topic, self._power_loss_offsets[topic])
             elif self._recovery_points:
                 self._power_loss_offsets.pop(topic, None)
+
+    def note_undo(self) -> None:
+        """Takes note that the files are again as a power failure had left them, if there was one."""
+        for topic, offset in self._first_power_loss_offsets.items():
+            self._power_loss_offsets[topic] = min(offset, self._power_loss_offsets.get(topic, offset))
 
     def power_loss_offset(self, topic: str = TOPIC) -> int | None:
         """Returns the offset from which a power failure may have lost records although another replica has them, if there is one."""

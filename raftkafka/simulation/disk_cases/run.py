@@ -183,6 +183,7 @@ class CaseRun:
 
     def _undo(self) -> None:
         self._disks.undo(self._disks.changes)
+        self._replicas.note_undo()
 
     def _change_disks(self, change: Callable[[], None]) -> None:
         """Makes a change to the files, and enters its effect into the ledger."""

@@ -114,6 +114,8 @@ class PartitionLog:
         self.is_corrupt = False
         """Whether the log is offline because a change found invalid data, rather than because of a disk error or a shutdown."""
         self.damage: LogDamage | None = None
+        self.producers_skip_holes = False
+        """Whether `producers` has never seen the batches of some hole, and may therefore not know that a transaction is open."""
         self.expected_end_offset = 0
         """If the log has lost its last records, the offset at which it had ended. It is 0 again once the partition has a leader."""
         self.expected_index_checksum = 0
@@ -226,15 +228,18 @@ class PartitionLog:
         self._remove_checkpoint()
         self.bounds_row.write(LogBounds(self.log_start_offset, self.bounds.end_offset))
 
-    def examined(self, epochs: Sequence[tuple[int, int]], producers: ProducerStates | None) -> None:
-        """Ends an examination with the state that it has derived. Without `producers`, the present producer state stays."""
+    def examined(self, epochs: Sequence[tuple[int, int]], producers: ProducerStates, *, has_holes: bool) -> None:
+        """Ends an examination with the state that it has derived. The present producer state may know more about the holes."""
         assert self.damage is not None
         self.damage.needs_examination = False
         self.epochs.clear()
         self.epochs.extend(epochs)
-        if producers is not None:
+        if not has_holes:
             self.producers = producers
+            self.producers_skip_holes = False
             self._recall_before = None
+        elif self.producers_skip_holes:
+            self.producers.learn_from(producers)
         self._remove_checkpoint()
         self._has_changed = True
         self._flush.rolled(0)  # The indexes and snapshots of every segment may have changed.
@@ -428,7 +433,7 @@ class PartitionLog:
         self._has_changed = True
         with _OfflineOnFailure(self):
             sealed.write_indexes(closing=True)
-            producer_snapshots.write(self._disk, self.directory, self.producers, self.log_end_offset)
+            self._write_snapshot(self.log_end_offset)
             self._segments.add(LogSegment(self._disk, self.directory, base_offset))
         self.bounds_row.write(self.bounds)
         self._flush.rolled(sealed.base_offset)
@@ -711,7 +716,7 @@ class PartitionLog:
                     if segment.size_bytes:
                         segment.write_indexes(closing=True)
                 if self.log_end_offset > 0:
-                    producer_snapshots.write(self._disk, self.directory, self.producers, self.log_end_offset)
+                    self._write_snapshot(self.log_end_offset)
                     producer_snapshots.delete_stray(self._disk, self.directory, {segment.base_offset for segment in self._segments})
         self.close_files()
         self._is_closed = True
@@ -737,9 +742,21 @@ class PartitionLog:
         first_offset = min(self._segments[0].base_offset, self.log_start_offset)
         start_offset = producer_snapshots.load_newest(self._disk, self.directory, self.producers, first_offset, self.log_end_offset)
         self._recall_before = start_offset if len(self.producers) else None
+        self.producers_skip_holes = any(hole.end_offset > start_offset for segment in self._segments for hole in segment.holes)
         yield from replaying_producers(
-            self._segments, self.producers, start_offset, end_offset=end_offset, rebuild_index_from=rebuild_index_from
+            self._segments,
+            self.producers,
+            start_offset,
+            end_offset=end_offset,
+            rebuild_index_from=rebuild_index_from,
+            write_snapshot=self._write_snapshot,
         )
+
+    def _write_snapshot(self, end_offset: int) -> None:
+        """Writes a producer snapshot, unless a hole may still reveal an open transaction. The snapshot would seem to prove its end."""
+        may_be_filled = self.damage is not None and self.damage.availability is not Availability.LOST
+        if not (self.producers_skip_holes and may_be_filled):
+            producer_snapshots.write(self._disk, self.directory, self.producers, end_offset)
 
     def _checked(self, header: BatchHeader) -> AppendedBatch | None:
         """Calls `ProducerStates.check`. Before rejecting a sequence number, it looks up the batches that the snapshot omitted and checks
@@ -862,6 +879,7 @@ class PartitionLog:
     def _note_stand_in(self, header: BatchHeader) -> None:
         """Records the leader's hole as a hole of this log. The examination finds its position."""
         self._suspect([self._segments.active], None)
+        self.producers_skip_holes = True
         assert self.damage is not None
         self.damage.holes.append(Hole(start_offset=header.base_offset, end_offset=header.next_offset, position=0, end_position=0))
 

@@ -90,6 +90,11 @@ class ProducerEntry:
         return self.batches[-1].last_sequence if self.batches else NO_SEQUENCE
 
 
+def _progress(entry: ProducerEntry) -> tuple[int, int]:
+    """Returns a value that increases with each batch of a producer."""
+    return entry.producer_epoch, entry.batches[-1].last_offset if entry.batches else NO_OFFSET
+
+
 class ProducerStates:
     """The state of all producers of one log."""
 
@@ -238,6 +243,18 @@ class ProducerStates:
         if marker.control_type is not ControlType.ABORT:
             return None
         return AbortedTransaction(header.producer_id, first_offset, offset, stable)
+
+    def learn_from(self, other: ProducerStates) -> None:
+        """Adds the later batches and the open transactions of a state that has seen other parts of the same log."""
+        for entry in other.entries:
+            own = self._entries.setdefault(entry.producer_id, entry)
+            if _progress(own) < _progress(entry):
+                self._entries[entry.producer_id] = entry
+            elif entry.has_open_transaction:
+                own.transaction_first_offset = entry.transaction_first_offset
+        ongoing = [(each.transaction_first_offset, each.producer_id) for each in self.entries if each.has_open_transaction]
+        self._ongoing = dict(sorted(ongoing))
+        self.last_change_offset = max(self.last_change_offset, other.last_change_offset)
 
     def first_unstable_offset(self, high_watermark: int) -> int | None:
         """Returns the first offset of the oldest transaction that has no marker below the high watermark, or None."""

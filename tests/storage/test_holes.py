@@ -348,6 +348,22 @@ def test_patch_restores_the_bytes_of_the_segment(damage: str) -> None:
     assert world.log.epochs.entries == source.log.epochs.entries
 
 
+def test_patch_reveals_an_open_transaction_although_another_hole_remains() -> None:
+    source, world = LogWorld(ONE_SEGMENT), LogWorld(ONE_SEGMENT)
+    for each in (source, world):
+        write_transaction(each, b"undecided", None, sequence=0)
+        for value in VALUES[:3]:
+            each.append(value)
+    places = [place_of(world, offset) for offset in (0, 3)]
+    stop(world, "killed")
+    for path, position in places:
+        world.disk.flip_bit(path, position + HEADER_SIZE + 3)
+    world.restart()
+    patch_from(source, world)
+    assert world.log.damage is not None
+    assert world.log.last_stable_offset(world.log.log_end_offset) == 0
+
+
 def test_patch_rejects_the_batch_of_a_diverged_log() -> None:
     world = filled(ONE_SEGMENT)
     path, position = place_of(world, 15)

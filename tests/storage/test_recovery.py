@@ -402,3 +402,15 @@ def test_empty_log_has_no_epochs_from_before_its_restart() -> None:
     world.log.truncate_fully_and_start_at(4)
     world.restart()
     assert (world.log.log_start_offset, world.log.log_end_offset, world.log.latest_epoch()) == (4, 4, -1)
+
+
+def test_recovery_writes_the_producer_snapshot_of_each_segment_again() -> None:
+    """A later recovery would otherwise replay from an older snapshot, across markers that compaction may have removed by then."""
+    world = LogWorld()
+    for sequence in range(3):
+        world.append(b"value", producer_id=7, producer_epoch=0, base_sequence=sequence)
+        world.log.roll()
+    world.append(b"value")
+    world.reboot()
+    snapshots = [name for name in world.disk.list_dir(world.log.directory) if name.endswith(".snapshot")]
+    assert snapshots == [f"{offset:020d}.snapshot" for offset in (1, 2, 3)]

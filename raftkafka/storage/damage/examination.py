@@ -71,9 +71,9 @@ def _examining_once(disk: Disk, log: PartitionLog) -> Generator[int, None, None]
     def known_aborts() -> KnownAborts:
         return KnownAborts(entries=[entry for segment in segments for entry in segment.transaction_index.entries], is_complete=True)
 
-    replay = Replay(disk, log, known_aborts, current=log.producers)
+    replay = Replay(disk, log, known_aborts, current=None if log.producers_skip_holes else log.producers)
     yield from replay.replaying()
-    log.examined(replay.epochs.entries, None if replay.has_holes else replay.producers)
+    log.examined(replay.epochs.entries, replay.producers, has_holes=replay.has_holes)
 
 
 def apply_scan(

@@ -179,7 +179,7 @@ def deriving_state(
     producer_snapshots.delete_after(disk, log.directory, end_offset)
     if replay.has_holes:  # The newest snapshot also knows the batches in the holes.
         yield from log.reloading_producers()
-    log.examined(replay.epochs.entries, None if replay.has_holes else replay.producers)
+    log.examined(replay.epochs.entries, replay.producers, has_holes=replay.has_holes)
 
 
 def _known_aborts(log: PartitionLog, expected: Expectation, transaction_indexes: Mapping[int, bytes]) -> KnownAborts:

@@ -5,7 +5,7 @@ Sources: KIP-98, KIP-360.
 
 from __future__ import annotations
 
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 
 from raftkafka.storage.damage.holes import Hole, LostMarker
 from raftkafka.storage.index import AbortedTransaction
@@ -23,17 +23,28 @@ WALK_US = 3
 
 
 def replaying_producers(
-    segments: SegmentList, producers: ProducerStates, start_offset: int, *, end_offset: int | None, rebuild_index_from: int | None
+    segments: SegmentList,
+    producers: ProducerStates,
+    start_offset: int,
+    *,
+    end_offset: int | None,
+    rebuild_index_from: int | None,
+    write_snapshot: Callable[[int], None],
 ) -> Generator[int, None, None]:
     """Replays the log from `start_offset` into `producers`, in steps. `producers` must hold the state at that offset.
 
     With `rebuild_index_from`, the transaction index (which ends there) is rebuilt from that offset too. Segments from `end_offset` on are
     skipped, because they are known to have no producer ids.
+
+    A rebuild also calls `write_snapshot` with the base offset of each later segment, as a roll does. The next replay could otherwise start
+    before a marker that compaction has removed, and would leave its transaction open.
     """
     batch_count = 0
     for segment in segments:
         if segment.next_offset <= start_offset or (end_offset is not None and segment.base_offset >= end_offset):
             continue
+        if rebuild_index_from is not None and segment.base_offset > start_offset:
+            write_snapshot(segment.base_offset)
         for item in segment.walk_with_holes(segment.find(start_offset)[0]):
             batch_count += 1
             if batch_count % BATCHES_PER_STEP == 0:

@@ -170,11 +170,15 @@ class GroupTable:
     def create(self, group_id: str, instant: Instant) -> ClassicGroup:
         """Writes and returns a new Empty group. Raises `ApiError`, and creates nothing, if the append fails."""
         assert group_id not in self.state.groups, "a group was created twice"
-        metadata = GroupMetadata(state_timestamp_ms=instant.wall_ms)
-        self.append([group_record(group_id, metadata)], _ignore_result, instant)
+        self.write_empty(group_id, instant)
         classic_group = self.find(group_id)
         assert classic_group is not None, "replaying a group record did not create the group"
         return classic_group
+
+    def write_empty(self, group_id: str, instant: Instant) -> None:
+        """Writes the record of a group that has never had a member. Raises `ApiError` if the append fails."""
+        metadata = GroupMetadata(state_timestamp_ms=instant.wall_ms)
+        self.append([group_record(group_id, metadata)], _ignore_result, instant)
 
     def write(
         self, group: ClassicGroup, assignments: dict[str, bytes], committed: Committed, instant: Instant, *, outlives_session: bool = False

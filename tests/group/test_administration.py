@@ -172,6 +172,15 @@ def test_deleting_a_topic_removes_its_offsets() -> None:
     assert (world.offset("orders"), world.offset("clicks")) == (-1, 2)
 
 
+def test_simple_group_that_a_member_is_joining_survives_the_removal_of_its_last_offset() -> None:
+    world = World()
+    world.commit_code(1, topic="clicks")
+    response = world.join(world.new_id())
+    world.delete_topic("clicks")
+    world.advance(5_000)
+    assert response.value.error_code == ErrorCode.NONE
+
+
 def test_offsets_of_a_simple_group_expire_after_their_commit() -> None:
     """KIP-211."""
     world = World(offsets_retention_minutes=7 * 24 * 60)

@@ -14,7 +14,7 @@ from raftkafka.base.scheduler import run_to_completion
 from raftkafka.broker.quorum.metadata_replay import load_snapshot, write_snapshot
 from raftkafka.controller.policy import MIN_INSYNC_REPLICAS, UNCLEAN_LEADER_ELECTION
 from raftkafka.metadata.configs import CLUSTER_DEFAULT, ResourceType
-from raftkafka.metadata.control_messages import AlterPartition, RegisterBroker
+from raftkafka.metadata.control_messages import AlterPartition, AssignReplicas, RegisterBroker
 from raftkafka.metadata.image import MetadataDelta, MetadataImage, PartitionRegistration
 from raftkafka.metadata.topics import RECOVERING
 from raftkafka.protocol.messages.alter_partition_reassignments import AlterPartitionReassignmentsRequest
@@ -51,6 +51,7 @@ def check_decision(before: MetadataImage, after: MetadataImage, request: object)
             if old is not None and old is not partition:
                 may_be_unclean = _config(after, topic.name, UNCLEAN_LEADER_ELECTION) == "true" or _is_unclean_election(request)
                 _check_change(name, old, partition, after, min(*min_isrs, len(partition.replicas)), untrusted)
+                _check_directories(name, old, partition, request)
                 # With unclean elections, a cancelled reassignment may remove the last complete replica, as in Apache Kafka.
                 if not (may_be_unclean and isinstance(request, AlterPartitionReassignmentsRequest)):
                     metadata.removal_keeps_min_isr(name, old, partition, min(min_isrs))
@@ -125,7 +126,13 @@ def _check_change(
         _fail("leader-epoch", name, "has lost a replica without a new leader epoch", new, old)
     if (old.isr, old.leader, old.replicas) != (new.isr, new.leader, new.replicas) and new.partition_epoch == old.partition_epoch:
         _fail("partition-epoch", name, "has changed without a new partition epoch", new, old)
-    if old.replicas != new.replicas and any(old.directory(each) != new.directory(each) for each in old.replicas if each in new.replicas):
+
+
+def _check_directories(name: str, old: PartitionRegistration, new: PartitionRegistration, request: object) -> None:
+    """Checks that a change of the replica list moves no replica to another log directory, unless that replica has reported one."""
+    reporter = request.node_id if isinstance(request, AssignReplicas) else None
+    staying = [each for each in old.replicas if each in new.replicas and each != reporter]
+    if old.replicas != new.replicas and any(old.directory(each) != new.directory(each) for each in staying):
         _fail("directories", name, "has a replica whose log directory has changed with the replica list", new, old)
 
 

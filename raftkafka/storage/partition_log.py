@@ -678,8 +678,10 @@ class PartitionLog:
         if self.has_gaps:
             syncs.append(f"{self.directory}/{OFFSET_GAPS_FILE}")
         changed_from = min(self.recovery_point, self._flush.changed_from)
+        # A retired segment is part of the log again if the power fails before the new log start offset is durable.
+        retired = [segment for segment in self._retired if segment.next_offset > changed_from]
         with _OfflineOnFailure(self):
-            for segment in self._segments.from_offset(changed_from):
+            for segment in (*retired, *self._segments.from_offset(changed_from)):
                 if segment is self._segments.active and not self._is_closed:  # Its indexes are needed only after a clean shutdown.
                     syncs.append(segment.log_path)
                     if segment.transaction_index.entries:  # after a roll at the recovery point, recovery does not rebuild this index

@@ -33,3 +33,18 @@ def test_checkpoint_in_flight_does_not_raise_the_recovery_point_after_a_truncati
         world.disk.persist(persist)
     assert in_flight
     assert b"events 0 3" not in world.disk.read_file("data/recovery-point-offset-checkpoint")
+
+
+def test_flush_covers_an_expired_segment_whose_removal_is_not_yet_durable() -> None:
+    """Recovery would otherwise truncate the log in that segment, and drop the flushed segments after it."""
+    for seed in range(20):
+        world = LogWorld()
+        world.append(b"expired")
+        world.log.roll()
+        world.append(b"flushed")
+        world.log.advance_log_start(1)
+        assert world.log.retention(0, high_watermark=2) == 1
+        plan = world.log.plan_flush(2)
+        world.disk.persist(Persist(0, writes=world.log.take_writes(), syncs=plan.syncs))
+        world.power_failure(seed)
+        assert world.values()[-1:] == [b"flushed"]

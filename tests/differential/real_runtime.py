@@ -102,7 +102,7 @@ class RealRuntime:
         try:
             self._nodes.stop(node_ids)
         except KilledInShutdown:
-            if not self._nodes.is_apache_kafka:  # Apache Kafka need not pass any check, and the case goes on after the kill.
+            if not self._nodes.is_apache_kafka:  # Apache Kafka need not pass any check, and the case continues after the kill.
                 raise
 
     def is_running(self, node_id: int) -> bool:

@@ -244,6 +244,12 @@ class ProducerStates:
             return None
         return AbortedTransaction(header.producer_id, first_offset, offset, stable)
 
+    def forget_open_transactions(self) -> None:
+        """Makes each open transaction begin with its next batch, if it has one."""
+        for producer_id in self._ongoing.values():
+            self._entries[producer_id].transaction_first_offset = NO_OFFSET
+        self._ongoing = {}
+
     def learn_from(self, other: ProducerStates) -> None:
         """Adds the later batches and the open transactions of a state that has seen other parts of the same log."""
         for entry in other.entries:

@@ -126,6 +126,8 @@ class Replay:
         disk, log = self._disk, self._log
         first_offset = log.segments[0].base_offset
         producer_snapshots.load_newest(disk, log.directory, self.producers, first_offset, first_offset)
+        if log.has_gaps:  # Compaction may have removed the marker of a transaction whose records were all deleted.
+            self.producers.forget_open_transactions()
         if not self.has_holes:  # A snapshot from the time of a hole lacks the batches that were in it.
             producer_snapshots.delete_after(disk, log.directory, first_offset)
         indexes = []

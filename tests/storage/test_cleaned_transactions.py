@@ -1,0 +1,43 @@
+"""Compaction changes the outcome of no transaction."""
+
+from __future__ import annotations
+
+import attrs
+
+from raftkafka.base.rules import NO_RULES
+from raftkafka.base.scheduler import run_to_completion
+from raftkafka.storage.cleaner.plan import plan_cleaning
+from raftkafka.storage.cleaner.round import CleaningRound
+from raftkafka.storage.record_batch import ControlType
+from tests.storage.compact_world import SMALL, CompactWorld
+
+
+def test_open_transaction_in_a_segment_that_was_empty_replaces_no_committed_value() -> None:
+    world = CompactWorld()
+    world.append((b"key", b"committed"))
+    world.log.roll()
+    plan = plan_cleaning(world.log, end_offset=1, wall_ms=world.wall_ms)
+    steps = CleaningRound(plan, world.disk, wall_ms=world.wall_ms, map_limit_bytes=1 << 20, disabled_rules=NO_RULES).steps()
+    next(steps)
+    world.append((b"key", b"undecided"), producer_id=7, base_sequence=0, is_transactional=True)
+    world.log.roll()
+    for _ in steps:
+        pass
+    assert [record.value for record in world.records()] == [b"committed", b"undecided"]
+
+
+def test_scan_does_not_reopen_a_transaction_whose_records_and_marker_are_gone() -> None:
+    """The snapshot at the start of the log still shows the transaction as open."""
+    world = CompactWorld(attrs.evolve(SMALL, delete_retention_ms=0))
+    world.append((b"key", b"value"), producer_id=7, base_sequence=0, is_transactional=True)
+    world.log.roll()
+    world.end_transaction(ControlType.COMMIT, 7)
+    world.log.advance_log_start(1)
+    world.log.retention(world.wall_ms, world.log.log_end_offset)
+    for _ in range(3):
+        world.append((b"other", b"value"))
+        world.clean()
+    assert not any(header.is_control and header.record_count for header in world.headers())
+    world.log.found_damage("a test has requested a scan")
+    run_to_completion(world.manager.examining(world.log))
+    assert world.log.producers.open_transactions() == []

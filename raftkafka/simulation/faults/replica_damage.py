@@ -19,7 +19,7 @@ from collections.abc import Sequence
 
 import attrs
 
-from raftkafka.base.errors import CorruptRecord
+from raftkafka.base.errors import CorruptRecord, DiskError
 from raftkafka.base.ids import PartitionKey
 from raftkafka.base.texts import phrase
 from raftkafka.faults.kinds import KINDS
@@ -200,7 +200,11 @@ def _replicas_on(disk: SimDisk) -> list[Replica]:
     """Returns the replicas in all log directories. It reads the disk, because the node may be down."""
     found = []
     for log_directory in disk.list_dir(""):
-        for name in disk.list_dir(log_directory):
+        try:
+            names = disk.list_dir(log_directory)
+        except DiskError:
+            continue  # another fault has made this directory fail
+        for name in names:
             directory = f"{log_directory}/{name}"
             index = name.rpartition("-")[2]
             if not index.isdigit():

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from raftkafka.base.texts import phrase
 from raftkafka.simulation.invariants.registry import Breach, invariant
 
 Facts = Mapping[str, object]
@@ -21,7 +22,7 @@ def configs_take_effect(replica: str, actual: Facts, expected: Facts) -> Breach 
     Hazard: a leader acknowledges records with an outdated min.insync.replicas, or a log deletes records with an outdated retention.
     Source: KIP-226.
     """
-    return _difference(f"{replica} does not use the configs in its broker's metadata", actual, expected)
+    return _difference(phrase("violations.outdated-configs", replica=replica), actual, expected)
 
 
 @invariant("G2", "roles-follow-metadata")
@@ -31,7 +32,7 @@ def roles_follow_metadata(replica: str, actual: Facts, expected: Facts) -> Breac
     Hazard: a partition has no working leader, or a replica never fetches, although the metadata looks healthy.
     Source: KIP-631.
     """
-    return _difference(f"{replica} does not match its broker's metadata", actual, expected)
+    return _difference(phrase("violations.outdated-role", replica=replica), actual, expected)
 
 
 @invariant("G3", "replicas-converge")
@@ -42,7 +43,7 @@ def replicas_converge(replica: str, actual: Facts, expected: Facts) -> Breach | 
     Hazard: the next leader accepts a duplicate, serves an aborted record, or serves a record that was deleted.
     Source: KIP-98, KIP-101, KIP-107.
     """
-    return _difference(f"{replica} still differs from its leader", actual, expected)
+    return _difference(phrase("violations.not-converged", replica=replica), actual, expected)
 
 
 def _difference(text: str, actual: Facts, expected: Facts) -> Breach | None:
@@ -50,4 +51,4 @@ def _difference(text: str, actual: Facts, expected: Facts) -> Breach | None:
     if not names:
         return None
     wanted, found = (", ".join(f"{name} {facts.get(name)}" for name in names) for facts in (expected, actual))
-    return Breach(f"{text}: {found}, but expected {wanted}", wanted, found)
+    return Breach(phrase("violations.difference", finding=text, found=found, wanted=wanted), wanted, found)

@@ -35,6 +35,15 @@ PYODIDE_FILES = ("pyodide.mjs", "pyodide.asm.mjs", "pyodide.asm.wasm", "pyodide-
 
 DATA = (("base", "texts"), ("simulation", "counterexamples"), ("teaching", "labs"))
 """The data directories that Python reads in the browser."""
+NOT_IN_THE_BROWSER = (
+    "cluster",
+    "cluster.py",
+    "examples",
+    "simulation/components",
+    "simulation/disk_cases",
+    "simulation/search/searches.py",
+)
+"""The parts of the package that the site leaves out. A browser cannot start processes, and no page runs a search of one component."""
 HISTORY = ("__init__.py", "history.py", "checker")
 """The parts of `jepsen_like` that check the history of a run."""
 OWN_SCRIPTS = ("lesson.js", "settings.js", "lab.js", "site.js")
@@ -171,9 +180,7 @@ def _own_files() -> Iterator[tuple[str, Path]]:
     package = Path(raftkafka.__file__).parent
     for path in sorted(package.rglob("*")):
         place = path.relative_to(package)
-        if not path.is_file() or place.parts[0] in ("cluster", "cluster.py"):  # A browser cannot start processes.
-            continue
-        if place.parts[0] == "examples":  # Only an installed package has this folder.
+        if not path.is_file() or any(place.is_relative_to(part) for part in NOT_IN_THE_BROWSER):
             continue
         if (path.suffix == ".py" or place.parts[:2] in DATA) and {"stand_ins", "__pycache__"}.isdisjoint(place.parts):
             yield f"raftkafka/{place.as_posix()}", path

@@ -15,10 +15,16 @@ const python = await loadPyodide({
   env: { PYTHONNODEBUGRANGES: "1" }, // Column positions for tracebacks would take a tenth of the memory.
 });
 python.unpackArchive(new Uint8Array(fs.readFileSync(program)), "zip", { extractDir: "/program" });
-python.runPython(`
+try {
+  python.runPython(`
 import sys
 sys.path.insert(0, "/program")
 from raftkafka.teaching.site.snapshot import freeze
 freeze("/program")
 `);
+} catch (error) {
+  // For an uncaught error, Node.js first prints Pyodide's minified source, which fills the pipe before the traceback.
+  console.error(error.message);
+  process.exit(1);
+}
 fs.writeFileSync(path.join(site, "python.gz"), gzipSync(python.makeMemorySnapshot(), { level: 9 }));

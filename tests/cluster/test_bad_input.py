@@ -14,7 +14,7 @@ from pathlib import Path
 
 import attrs
 import pytest
-from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.broker.handlers import SUPPORTED_APIS
@@ -304,20 +304,18 @@ def test_port_or_directory_in_use_fails_only_the_second_broker(broker: RealClust
 # --- files
 
 
-@pytest.mark.parametrize("position", [70, 5], ids=["a value", "a base offset"])
-def test_corrupt_unflushed_log_is_truncated_and_the_rest_is_served(own_cluster: Callable[..., RealCluster], position: int) -> None:
+@pytest.mark.parametrize("position", [67, 5], ids=["a value", "a base offset"])
+def test_only_the_corrupt_batch_of_a_killed_node_is_lost(own_cluster: Callable[..., RealCluster], position: int) -> None:
     cluster = own_cluster(node_count=1)
     fill(cluster, "sick")
     fill(cluster, "well")
     cluster.kill(1)
-    damage_batch(cluster.node(1).data_dir / "sick-0" / f"{0:020}.log", index=25, position=position)
+    lost = damage_batch(cluster.node(1).data_dir / "sick-0" / f"{0:020}.log", index=25, position=position)
     cluster.start(1)
-    (line,) = [line for line in cluster.log_of(1).splitlines() if "log-tail-truncated" in line]
-    assert "/sick-0 " in line
     assert read_values(cluster, "well") == [b"%d" % number for number in range(50)]
-    left = read_values(cluster, "sick")
-    assert left == [b"%d" % number for number in range(len(left))]
-    assert 25 <= len(left) <= 27, "nearly every record is a batch of its own"
+    assert read_values(cluster, "sick") == [b"%d" % number for number in range(50) if number not in lost]
+    (line,) = [line for line in cluster.log_of(1).splitlines() if "records-lost" in line]
+    assert line.endswith(f"topic=sick partition=0 offsets={lost[0]}-{lost[-1]}")
     producer = Producer({"bootstrap.servers": cluster.bootstrap})
     producer.produce("well", b"on we go")
     assert producer.flush(TIMEOUT_S) == 0
@@ -342,20 +340,24 @@ def fill(cluster: RealCluster, topic: str) -> None:
     assert producer.flush(TIMEOUT_S) == 0
 
 
-def damage_batch(path: Path, *, index: int, position: int) -> None:
-    """Inverts the byte at `position` within batch number `index`."""
+def damage_batch(path: Path, *, index: int, position: int) -> range:
+    """Inverts the byte at `position` within batch number `index`. Returns the offsets of that batch."""
     data = bytearray(path.read_bytes())
-    start = [start for start, _ in batches(data)][index]
+    start, header = list(batches(data))[index]
     data[start + position] ^= 0xFF
     path.write_bytes(data)
+    return range(header.base_offset, header.last_offset + 1)
 
 
 def read_values(cluster: RealCluster, topic: str) -> list[bytes]:
     """Returns all values of partition 0."""
-    client = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "nobody"})
+    client = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "nobody", "enable.partition.eof": True})
     try:
         client.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])
-        _, end = client.get_watermark_offsets(TopicPartition(topic, 0), timeout=TIMEOUT_S)
-        return [message.value() for message in client.consume(end, TIMEOUT_S) if message.error() is None]
+        values = []
+        while (message := client.poll(TIMEOUT_S)).error() is None:
+            values.append(message.value())
+        assert message.error().code() == KafkaError._PARTITION_EOF
+        return values
     finally:
         client.close()

@@ -563,7 +563,7 @@ class PartitionLog:
         self.decided_offset = 0
         self.bounds_row.write(LogBounds(start_offset=max(offset, self.log_start_offset)))
         with _OfflineOnFailure(self):
-            self.remove_retired()  # The new segment may have the same name as one of them.
+            self.remove_retired(below_offset=self.log_start_offset)  # The new segment may have the same name as one of them.
             self.log_start_offset = self.log_end_offset = offset
             self.clean_end_offset = 0
             self._segments.replace_all(LogSegment(self._disk, self.directory, offset))
@@ -617,9 +617,10 @@ class PartitionLog:
             self._retired += self._segments.take_first(count)
         return count
 
-    def remove_retired(self) -> list[str]:
-        """Renames the files of the segments that retention removed. Returns their paths, for later deletion."""
-        retired, self._retired = self._retired, []
+    def remove_retired(self, *, below_offset: int) -> list[str]:
+        """Renames the files of the segments below an offset that retention removed. Returns their paths, for later deletion."""
+        retired = [segment for segment in self._retired if segment.next_offset <= below_offset]
+        del self._retired[: len(retired)]
         with _OfflineOnFailure(self):
             return [path for segment in retired for path in segment.retire()]
 

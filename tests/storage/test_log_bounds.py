@@ -48,7 +48,7 @@ def test_records_that_the_broker_removes_itself_are_not_missed(change: str) -> N
     elif change == "delete records":
         world.log.advance_log_start(20)
         assert world.log.retention(2_000, 30) > 0
-        world.log.remove_retired()
+        world.log.remove_retired(below_offset=world.log.log_start_offset)
     else:
         world.manager.delete(KEY, 0)
         world.manager.create(KEY._replace(topic_id=bytes(16)), "events", world.config, 0)

@@ -11,13 +11,14 @@ Sources: Apache Kafka's file formats. `LogDirectory` holds the content of the fi
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 
 from raftkafka.base.disk import Disk, FileWrite
 from raftkafka.base.errors import DiskError
 from raftkafka.base.ids import PartitionKey, TopicPartition
 from raftkafka.base.never import NEVER_MS
+from raftkafka.storage.checkpoints import LOG_START_OFFSET_FILE
 from raftkafka.storage.directories.log_directory import CHECKPOINTS, LogDirectory
 from raftkafka.storage.directories.placement import LogPlacement
 from raftkafka.storage.lifecycle.flushes import Flush, LogFlushes
@@ -121,9 +122,13 @@ class LogCheckpoints:
         """Writes the changed checkpoints. Once they are durable, the segments below the new log start offsets are removed."""
         retired, self._retention.retired = self._retention.retired, []
         for directory in list(self._placement.online()):
-            own = [log for log in retired if self._placement.get(log.key) is directory]
+            own = {log: log.log_start_offset for log in retired if self._holds(directory, log)}
+            for log in own:
+                self.note(directory, log)  # Retention may have run since the log's offsets were collected.
+            if own:
+                directory.not_written(directory.file(LOG_START_OFFSET_FILE))  # An earlier write of these offsets may still be in flight.
             writes = directory.changed_checkpoints()
-            if writes or own:
+            if writes:
                 flush = Flush(
                     directory=directory,
                     done=partial(self._on_durable, directory, directory.last_checkpoint, own, now_ms),
@@ -132,14 +137,17 @@ class LogCheckpoints:
                 self._flushes.begin(flush, writes=writes)
                 self._pending_count += 1
 
+    def _holds(self, directory: LogDirectory, log: PartitionLog) -> bool:
+        return self._logs.get(log.key) is log and self._placement.get(log.key) is directory
+
     def _on_durable(
-        self, directory: LogDirectory, recovery_points: Mapping[TopicPartition, int], retired: Sequence[PartitionLog], now_ms: int
+        self, directory: LogDirectory, recovery_points: Mapping[TopicPartition, int], retired: Mapping[PartitionLog, int], now_ms: int
     ) -> None:
         self._pending_count -= 1
         directory.mark_durable(recovery_points)
         self._retention.remove(retired, now_ms)
 
-    def _not_written(self, directory: LogDirectory, writes: Sequence[FileWrite], retired: Sequence[PartitionLog], error: DiskError) -> None:
+    def _not_written(self, directory: LogDirectory, writes: Sequence[FileWrite], retired: Iterable[PartitionLog], error: DiskError) -> None:
         """Schedules a retry after a failed write. The older checkpoints are still correct, and only make recovery slower."""
         self._pending_count -= 1
         for write in writes:

@@ -10,7 +10,7 @@ Sources: `log.retention.check.interval.ms`. `SegmentList.expired` selects the se
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 
 from raftkafka.base.errors import ApiError
 from raftkafka.base.ids import PartitionKey
@@ -72,12 +72,12 @@ class LogRetention:
                 if segments >= SEGMENTS_PER_STEP:
                     break
 
-    def remove(self, logs: Iterable[PartitionLog], now_ms: int) -> None:
-        """Schedules the deletion of these logs' expired segments. Their log start offsets must be durable."""
-        for log in logs:
+    def remove(self, durable_start_offsets: Mapping[PartitionLog, int], now_ms: int) -> None:
+        """Schedules the deletion of the expired segments that lie below the durable log start offsets of these logs."""
+        for log, start_offset in durable_start_offsets.items():
             if self._logs.get(log.key) is log and log.offline_reason is None:
                 try:
-                    files = log.remove_retired()
+                    files = log.remove_retired(below_offset=start_offset)
                 except ApiError as error:
                     self._report_offline(log, error.message)
                 else:

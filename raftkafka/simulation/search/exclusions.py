@@ -41,7 +41,7 @@ EXCLUSIONS = (
     ),
     Exclusion(("wide-replication",), ("two-replicas",), "Both conditions set the replication factor."),
     Exclusion(
-        ("short-retention", "small-configs", "config-changes"),
+        ("short-retention", "small-configs", "small-limits", "config-changes"),
         ("unusual-batches",),
         "Unusual batches have timestamps far in the past or the future, so a retention check deletes them and expires their producers "
         "at once or never.",

@@ -295,6 +295,34 @@ def test_transaction_keeps_its_outcome_when_the_segment_of_its_marker_is_removed
         stop(world, "stopped")
 
 
+@pytest.mark.parametrize("how", STOPS)
+@pytest.mark.parametrize("outcome", [ControlType.ABORT, ControlType.COMMIT])
+@pytest.mark.parametrize("has_successor", [False, True], ids=["last transaction", "followed by another"])
+def test_transaction_keeps_its_outcome_when_its_marker_and_all_snapshots_are_removed(
+    how: str, outcome: ControlType, has_successor: bool
+) -> None:
+    world = LogWorld(ONE_SEGMENT)
+    write_transaction(world, b"first", None, sequence=0)
+    world.log.roll()
+    world.end_transaction(outcome, producer_id=7)
+    world.log.roll()
+    world.append(b"unrelated")
+    if has_successor:
+        write_transaction(world, b"second", ControlType(1 - outcome), sequence=1)
+    expected = read_committed(world)
+    stop(world, how)
+    for path in world.disk.files_in(DIRECTORY):
+        if path.endswith(".snapshot") or f"{2:020}" in path:
+            world.disk.remove_externally(path)
+    for _ in range(2):
+        world.restart()
+        world.log.found_damage("a read has failed")
+        assert world.give_up_holes() == [(2, 3)]
+        assert world.log.producers.open_transactions() == []
+        assert read_committed(world) == expected
+        stop(world, how)
+
+
 def test_transaction_that_spans_a_missing_segment_stays_committed_although_an_index_is_lost() -> None:
     world = LogWorld(ONE_SEGMENT)
     write_transaction(world, b"first", None, sequence=0)

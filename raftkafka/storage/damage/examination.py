@@ -71,7 +71,10 @@ def _examining_once(disk: Disk, log: PartitionLog) -> Generator[int, None, None]
     def known_aborts() -> KnownAborts:
         return KnownAborts(entries=[entry for segment in segments for entry in segment.transaction_index.entries], is_complete=True)
 
-    replay = Replay(disk, log, known_aborts, current=None if log.producers_skip_holes else log.producers)
+    current = None if log.producers_skip_holes else log.producers
+    # The indexes no longer list the aborts among the records that the log has lost at its end.
+    decided_offset = 0 if log.expected_end_offset else log.decided_offset
+    replay = Replay(disk, log, known_aborts, current=current, decided_offset=decided_offset)
     yield from replay.replaying()
     log.examined(replay.epochs.entries, replay.producers, has_holes=replay.has_holes)
 
@@ -110,9 +113,12 @@ class Replay:
     """Derives the leader epochs, the producer state and the transaction indexes from the batches of a log whose holes are known.
 
     `current` is the producer state at the end of the log, if that is known. `known_aborts` must be as recent as that state.
+    The transactions that began below `decided_offset` are known to have ended.
     """
 
-    def __init__(self, disk: Disk, log: PartitionLog, known_aborts: Callable[[], KnownAborts], *, current: ProducerStates | None) -> None:
+    def __init__(
+        self, disk: Disk, log: PartitionLog, known_aborts: Callable[[], KnownAborts], *, current: ProducerStates | None, decided_offset: int
+    ) -> None:
         self.producers = ProducerStates()
         self.epochs = LeaderEpochCache(lambda: log.log_end_offset)
         self.has_holes = any(hole.start_offset < hole.end_offset for segment in log.segments for hole in segment.holes)
@@ -120,6 +126,7 @@ class Replay:
         self._log = log
         self._known_aborts = known_aborts
         self._current = current
+        self._decided_offset = decided_offset
 
     def replaying(self) -> Generator[int, None, None]:
         """Replays the log in steps, and replaces its transaction indexes. Raises `CorruptRecord` or `DiskError`."""
@@ -169,7 +176,9 @@ class Replay:
                 self.epochs.assign(epoch, start_offset)
         aborts = self._known_aborts()
         later_state = producer_snapshots.load_first_from(self._disk, self._log.directory, hole.end_offset)
-        hole.markers = lost_markers(hole, self.producers, self._current if later_state is None else later_state, aborts)
+        after = self._current if later_state is None else later_state
+        decided_offset = self._decided_offset if after is None else 0  # A snapshot tells more exactly where a transaction has ended.
+        hole.markers = lost_markers(hole, self.producers, after, aborts, decided_offset=decided_offset)
         by_offset = {entry.last_offset: entry for entry in aborts.within(hole)}
         for marker in hole.markers:
             entry = replay_marker(self.producers, marker)

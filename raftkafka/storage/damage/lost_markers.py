@@ -33,11 +33,11 @@ class KnownAborts:
 
 
 def lost_markers(
-    hole: Hole, before: ProducerStates, after: ProducerStates | None, aborts: KnownAborts, *, decided_offset: int = 0
+    hole: Hole, before: ProducerStates, after: ProducerStates | None, aborts: KnownAborts, *, decided_offset: int
 ) -> tuple[LostMarker, ...]:
     """Returns the markers that a hole had for the transactions which were open `before` it.
 
-    `after` is any state from after the hole. The transactions that began below `decided_offset` are known to have ended in the hole.
+    `after` is any state from after the hole. The transactions that began below `decided_offset` are known to have ended since.
     """
     markers = []
     taken_offsets = {entry.last_offset for entry in aborts.within(hole)}

@@ -170,11 +170,11 @@ def deriving_state(
     end_offset = log.log_end_offset
     state_after_end = producer_snapshots.load_first_from(disk, log.directory, end_offset + 1)
     log.epochs.truncate_from_end(end_offset)
-    replay = Replay(disk, log, lambda: aborts, current=None)
+    # Without a checksum, nothing shows that a transaction which ended among the lost records was not aborted.
+    decided_offset = expected.bounds.decided_offset if expected.bounds.index_checksum else 0
+    replay = Replay(disk, log, lambda: aborts, current=None, decided_offset=decided_offset)
     yield from replay.replaying()
     if lost_end is not None and lost_end.start_offset == end_offset:
-        # Without a checksum, nothing shows that a transaction which ended among the lost records was not aborted.
-        decided_offset = expected.bounds.decided_offset if expected.bounds.index_checksum else 0
         log.lost_markers = lost_markers(lost_end, replay.producers, state_after_end, aborts, decided_offset=decided_offset)
     producer_snapshots.delete_after(disk, log.directory, end_offset)
     if replay.has_holes:  # The newest snapshot also knows the batches in the holes.

@@ -9,7 +9,7 @@ import pytest
 from raftkafka.base.errors import ApiError
 from raftkafka.base.ids import NO_NODE
 from raftkafka.protocol.api_keys import ApiKey
-from raftkafka.storage.record_batch import Record, build_batch
+from raftkafka.storage.record_batch import Record, batches, build_batch
 from tests.late_requests.coverage import covers
 from tests.simulation.damaged_cluster import DAMAGES, DIRECTORY, NODES, VALUES, DamagedCluster, segment
 
@@ -180,3 +180,24 @@ def test_restored_log_with_later_leader_epochs_than_its_partition_is_served(repl
     assert cluster.partition.leader_epoch > 50
     assert_replicas_have(cluster, [*VALUES, b"restored", b"new"])
     assert not any("log-truncated partition=t-0" in line for line in cluster.lines)
+
+
+@pytest.mark.parametrize("replicas", [(1,), NODES])
+@pytest.mark.parametrize("missing", [(), (2, 3)], ids=["no gap", "gap before the restored segment"])
+def test_restored_segment_does_not_hide_the_records_of_a_merged_one(replicas: tuple[int, ...], missing: tuple[int, ...]) -> None:
+    """Compaction has merged three segments into the first one, and an operator puts the second one back."""
+    cluster = DamagedCluster(replicas, min_isr=1)
+    for node_id in replicas:
+        cluster.log(node_id).roll()
+    cluster.produce(b"new")
+    cluster.stop(NODES)
+    for node_id in replicas:
+        disk = cluster.machine(node_id).disk
+        data = b"".join(disk.read_file(segment(index)) for index in range(3))
+        kept = [data[start : start + header.size_bytes] for start, header in batches(data) if header.base_offset not in missing]
+        disk.replace_file(segment(0), b"".join(kept))
+        disk.remove_externally(segment(2))
+    for _ in range(2):
+        cluster.start(*NODES, run_ms=3_000)
+        assert_replicas_have(cluster, [*(value for offset, value in enumerate(VALUES) if offset not in missing), b"new"])
+        cluster.stop(NODES)

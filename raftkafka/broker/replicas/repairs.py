@@ -26,6 +26,7 @@ from raftkafka.metadata.image import MetadataImage
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.read_replica import NO_LATER_OFFSET, ReadReplicaRequest, ReadReplicaResponse
 from raftkafka.storage.damage.holes import Availability, Hole, LogDamage
+from raftkafka.storage.damage.overlap import has_overlap
 from raftkafka.storage.damage.patch import Patch, PatchedSegment
 from raftkafka.storage.partition_log import PartitionLog
 
@@ -116,7 +117,7 @@ class LogRepairs:
     def _update_availability(self, log: PartitionLog, damage: LogDamage) -> bool:
         """Derives from the responses of the other replicas whether readers must still wait for the holes. Returns whether that changed."""
         image = self._services.image
-        silent = [peer for peer in self._other_replicas(log) if peer not in damage.lacking]
+        silent = [peer for peer in self._sources(log) if peer not in damage.lacking]
         if damage.needs_examination or any(_is_live(image, log.key, peer) for peer in silent):
             availability = Availability.UNKNOWN
         else:
@@ -129,17 +130,21 @@ class LogRepairs:
         self._services.replicas.holes_changed(log.key)
         return True
 
-    def _other_replicas(self, log: PartitionLog) -> list[NodeId]:
-        """Returns the other replicas, except those whose broker an operator has unregistered."""
-        image = self._services.image
+    def _sources(self, log: PartitionLog) -> list[NodeId]:
+        """Returns the other replicas, except those whose broker an operator has unregistered.
+
+        This broker comes first if the log's segments overlap, because a patch from another replica may replace the overlapping batches.
+        """
+        image, own_id = self._services.image, self._services.node_id
         partition = image.partition(log.key)
         replicas = () if partition is None else partition.replicas
-        return [replica for replica in replicas if replica != self._services.node_id and replica in image.brokers]
+        others = [replica for replica in replicas if replica != own_id and replica in image.brokers]
+        return [own_id, *others] if has_overlap(log) else others
 
     def _peers_to_read(self, log: PartitionLog, damage: LogDamage) -> list[NodeId]:
         """Returns the live replicas whose present process has not said that it lacks the holes. An operator may have restored its files."""
         image = self._services.image
-        live = [peer for peer in self._other_replicas(log) if _is_live(image, log.key, peer)]
+        live = [peer for peer in self._sources(log) if _is_live(image, log.key, peer)]
         return [peer for peer in live if damage.lacking.get(peer) != image.brokers[peer].broker_epoch]
 
     # The steps of one repair.
@@ -165,7 +170,7 @@ class LogRepairs:
 
     def _patching_from(self, peer: NodeId, log: PartitionLog, damage: LogDamage) -> Generator[_Step, Any, bool]:
         """Fills the first part of a hole that this replica has. Returns False if it has none."""
-        for hole in damage.holes:
+        for hole in sorted(damage.holes, key=lambda hole: bool(hole.later_batches)):  # Other holes may need those batches.
             patch = yield from self._reading(peer, log, hole)
             if patch is not None:
                 yield from self._applying(patch)

@@ -11,4 +11,5 @@ Read in this order:
 4. `lost_markers.py`: how the transactions ended whose markers were in a hole.
 5. `opening.py`: opens a damaged log at startup.
 6. `patch.py`: fills a hole with the batches of another replica.
+7. `overlap.py`: finds the batches of a hole in an earlier segment.
 """

@@ -68,6 +68,8 @@ class Hole:
     """False if the sizes of the corrupt batches show that none of them is a transaction marker."""
     marker_producer_ids: tuple[int, ...] = ()
     """The producers whose markers are in the hole, according to the headers that can still be parsed."""
+    later_batches: tuple[tuple[int, int], ...] = ()
+    """A sparse index (base offset, position) of the batches among the bytes whose offsets belong to later segments. See `overlap.py`."""
     markers: tuple[LostMarker, ...] = ()
     """The markers that ended the transactions which were open before the hole, in offset order."""
 

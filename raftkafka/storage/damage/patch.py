@@ -2,7 +2,7 @@
 
 Invariants
 - The copy has every byte of the segment outside that hole. It is durable before it replaces the segment, with one rename.
-- If a part of the hole remains, its corrupt bytes are kept in a `.corrupt` file.
+- If a part of the hole remains, or the hole has batches of later offsets, its bytes are kept in a `.corrupt` file.
 """
 
 from __future__ import annotations
@@ -111,7 +111,7 @@ class PatchedSegment:
         """Writes the copy in steps, and scans it. Raises `DiskError`."""
         patch, hole, old, epochs = self._patch, self._patch.hole, self._old, self._log.epochs
         is_complete = patch.start_offset <= max(hole.start_offset, self._log.log_start_offset) and patch.end_offset == hole.end_offset
-        if not is_complete:
+        if not is_complete or hole.later_batches:
             yield from saving_bytes(self._disk, old, position=hole.position, end_position=hole.end_position)
         self._disk.delete(self.path)
         with contextlib.closing(self._disk.open(self.path, create=True)) as file:

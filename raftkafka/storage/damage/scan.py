@@ -68,6 +68,7 @@ class SegmentScanner:
         self._max_timestamp = NO_TIMESTAMP
         self._max_timestamp_offset = segment.base_offset
         self._indexed_position = 0
+        self._later_batches: list[tuple[int, int]] = []
 
     def scanning(self) -> Generator[int, None, SegmentContent]:
         """Scans the segment in steps. Raises `DiskError`."""
@@ -75,6 +76,7 @@ class SegmentScanner:
         while position < self._segment.size_bytes:
             header = self._intact_batch(position)
             if header is None:
+                self._note_later_batch(position)
                 position = self._next_candidate(position)
             else:
                 if not is_stand_in(header):
@@ -122,6 +124,15 @@ class SegmentScanner:
         has_low_epoch = epoch < content.last_epoch <= following.partition_leader_epoch
         return not (has_high_offset or has_high_epoch or has_low_epoch)
 
+    def _note_later_batch(self, position: int) -> None:
+        """Indexes the batch at `position` if its offsets belong to a later segment."""
+        header = self._header_at(position)
+        if header is None or header.base_offset < self._segment.next_offset or self._is_open_ended:
+            return
+        self._spent_us += BATCH_US
+        if not self._later_batches or position - self._later_batches[-1][1] > self._index_interval_bytes:
+            self._later_batches.append((header.base_offset, position))
+
     def _next_candidate(self, position: int) -> int:
         """Returns the next position at which a batch may begin, after invalid data at `position`."""
         header = self._header_at(position)
@@ -152,6 +163,7 @@ class SegmentScanner:
         if position - self._indexed_position > self._index_interval_bytes:
             self._indexed_position = position
             content.index_entries.append(IndexEntry(header.last_offset, position, self._max_timestamp, self._max_timestamp_offset))
+        self._later_batches.clear()
         content.end_offset = header.next_offset
         content.end_position = position + header.size_bytes
         content.last_epoch = header.partition_leader_epoch
@@ -175,6 +187,7 @@ class SegmentScanner:
             has_intact_headers=has_intact_headers,
             may_have_markers=bool(markers) or not has_intact_headers,
             marker_producer_ids=tuple(header.producer_id for header in markers if header.is_control),
+            later_batches=tuple(self._later_batches),
         )
 
     def _header_at(self, position: int) -> BatchHeader | None:

@@ -31,6 +31,8 @@ class Operation(enum.StrEnum):
     COPY_OVER_FROM_PEER = "overwrite with another replica's"
     RESTORE = "replace with the backup of"
     RESTORE_OVER = "overwrite with the backup of"
+    OVERLAP = "merge the next two segments into"
+    """The first of the two stays, as if an operator had restored it after a compaction."""
     MOVE_AWAY = "move out of the log directory"
     MOVE_BESIDE = "add .bak to the name of"
 
@@ -40,6 +42,7 @@ class Place(enum.StrEnum):
 
     SEGMENT = "a segment"
     SEGMENT_WITH_INDEXES = "a segment with its indexes"
+    SEGMENT_WITH_ALL_SNAPSHOTS = "a segment with its indexes, and all producer snapshots"
     INDEX = "an offset index or a time index"
     TRANSACTION_INDEX = "a transaction index"
     PRODUCER_SNAPSHOT = "a producer snapshot"

@@ -48,6 +48,7 @@ OPERATIONS: Mapping[Operation, int] = {
     Operation.COPY_OVER_FROM_PEER: 4,
     Operation.RESTORE: 16,
     Operation.RESTORE_OVER: 5,
+    Operation.OVERLAP: 3,
     Operation.MOVE_AWAY: 7,
     Operation.MOVE_BESIDE: 3,
 }
@@ -66,6 +67,7 @@ PLACES_TO_EDIT: Mapping[Place, int] = {**_FILES, Place.SEGMENT: 45, Place.PARTIT
 PLACES_TO_REMOVE: Mapping[Place, int] = {
     **_FILES,
     Place.SEGMENT_WITH_INDEXES: 20,
+    Place.SEGMENT_WITH_ALL_SNAPSHOTS: 15,
     Place.PARTITION: 10,
     Place.METADATA_LOG: 3,
     Place.NODE: 5,
@@ -209,16 +211,23 @@ def _damages(layout: Case, rng: random.Random) -> list[Damage]:
 def _damage(node_id: int, layout: Case, rng: random.Random) -> Damage:
     peers = [each for each in layout.replicas if each != node_id]
     operation = _weighted({each: weight for each, weight in OPERATIONS.items() if peers or each not in _FROM_PEER}, rng)
-    is_copy = operation in (*_FROM_PEER, *_FROM_BACKUP)
     return Damage(
         node_id=node_id,
         operation=operation,
-        place=_weighted(PLACES_TO_COPY if is_copy else PLACES_TO_REMOVE if operation in _REMOVALS else PLACES_TO_EDIT, rng),
+        place=_weighted(_places_for(operation), rng),
         topic=TRANSACTION_STATE if rng.random() < 0.1 else TOPIC,
         which=_which(rng),
         where=rng.random(),
         peer_id=rng.choice(peers) if operation in _FROM_PEER else None,
     )
+
+
+def _places_for(operation: Operation) -> Mapping[Place, int]:
+    if operation is Operation.OVERLAP:
+        return {Place.SEGMENT: 1}
+    if operation in (*_FROM_PEER, *_FROM_BACKUP):
+        return PLACES_TO_COPY
+    return PLACES_TO_REMOVE if operation in _REMOVALS else PLACES_TO_EDIT
 
 
 def _which(rng: random.Random) -> float:

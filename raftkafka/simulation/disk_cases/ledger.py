@@ -4,6 +4,7 @@ Invariants
 - A batch stops being `expected` only if the operator or a power failure has destroyed its last readable copy, or through `forgive`.
   Whatever a broker does to its files releases nothing.
 - A transaction's outcome must hold as long as some replica proves it, by its marker or by an entry of a transaction index.
+- While the `log-bounds` files are valid, no aborted record may appear even without such proof.
 """
 
 from __future__ import annotations
@@ -55,6 +56,8 @@ class Ledger:
         self.expected: set[BatchId] = set()
         """The acknowledged batches that a consumer must receive."""
         self.transactions: list[Transaction] = []
+        self.has_valid_bounds = False
+        """Whether `log-bounds` still tells each replica which transactions had ended, and whether it has lost an abort."""
         self._written: dict[int, _Written] = {}
         """Every batch that was sent, by its checksum."""
         self._acknowledged: set[BatchId] = set()
@@ -182,7 +185,9 @@ class Ledger:
 
     def _has_outcome(self, crc: int, *outcomes: Outcome) -> bool:
         transaction = self._written[crc].transaction if crc in self._written else None
-        return transaction is not None and transaction.outcome in outcomes and not transaction.has_lost_outcome
+        if transaction is None or transaction.outcome not in outcomes:
+            return False
+        return not transaction.has_lost_outcome or (self.has_valid_bounds and transaction.outcome is Outcome.ABORTED)
 
 
 def readable_ids(logs: Logs) -> set[BatchId]:

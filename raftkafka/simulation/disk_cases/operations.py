@@ -54,7 +54,10 @@ class Disks:
     def apply(self, damage: Damage) -> list[Change]:
         """Performs an operation, and returns its changes. There are none if the node has no such file."""
         source = self._source(damage)
-        changes = [self._apply_to(path, damage, source) for path in _paths(damage, list(source))]
+        if damage.operation is Operation.OVERLAP:
+            changes = self._overlap(damage, source)
+        else:
+            changes = [self._apply_to(path, damage, source) for path in _paths(damage, list(source))]
         self.changes += changes
         return changes
 
@@ -74,6 +77,18 @@ class Disks:
         if damage.operation in (Operation.RESTORE, Operation.RESTORE_OVER):
             return self._backups[damage.node_id]
         return _contents(self._files_of(damage.peer_id or damage.node_id), LOG_DIR)
+
+    def _overlap(self, damage: Damage, source: Contents) -> list[Change]:
+        """Merges three closed segments into the first one, and removes the third."""
+        segments = [path for path in source if path.startswith(f"{LOG_DIR}/{damage.topic}-0/") and path.endswith(".log")]
+        first_positions = range(len(segments) - 3)
+        if not first_positions:
+            return []
+        first, second, third = segments[_pick(first_positions, damage.which) :][:3]
+        files = self._files_of(damage.node_id)
+        files.write(first, source[first] + source[second] + source[third])
+        files.remove(third)
+        return [Change(node_id=damage.node_id, path=path, former_contents={path: source[path]}) for path in (first, third)]
 
     def _apply_to(self, path: str, damage: Damage, source: Contents) -> Change:
         files = self._files_of(damage.node_id)
@@ -133,6 +148,9 @@ def _paths(damage: Damage, existing: Sequence[str]) -> list[str]:
             return one_of(partition, ".log")
         case Place.SEGMENT_WITH_INDEXES:
             return [path for segment in one_of(partition, ".log") for path in existing if path.startswith(segment.removesuffix("log"))]
+        case Place.SEGMENT_WITH_ALL_SNAPSHOTS:
+            snapshots = [path for path in existing if path.startswith(f"{partition}/") and path.endswith(".snapshot")]
+            return sorted({*_paths(attrs.evolve(damage, place=Place.SEGMENT_WITH_INDEXES), existing), *snapshots})
         case Place.INDEX:
             return one_of(partition, (".index", ".timeindex"))
         case Place.TRANSACTION_INDEX:

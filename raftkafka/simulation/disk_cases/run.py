@@ -74,6 +74,7 @@ class CaseRun:
         self._replicas = Replicas(case, runtime)
         self._running_with_damage: set[int] = set()
         """The nodes whose files were changed under their current process, which need not have noticed that."""
+        self._has_damaged_running_node = False
 
     def run(self) -> None:
         """Runs the whole case. Raises `Violation`."""
@@ -116,6 +117,7 @@ class CaseRun:
     def check(self) -> None:
         """Checks what the recovered cluster serves at first, after the producers have continued, and after a restart."""
         self._restart_if_damage_is_unnoticed()
+        self.ledger.has_valid_bounds = self._has_valid_bounds()
         if self._may_have_lost(TRANSACTION_STATE):
             self.ledger.forget_open_transactions()
         self._check_reads("after the recovery", has_open_transactions=True)
@@ -180,6 +182,7 @@ class CaseRun:
             self._replicas.note_damage(damage.node_id)
             if self._runtime.is_running(damage.node_id):
                 self._running_with_damage.add(damage.node_id)
+                self._has_damaged_running_node = True
 
     def _undo(self) -> None:
         self._disks.undo(self._disks.changes)
@@ -282,6 +285,14 @@ class CaseRun:
             raise Violation(f"{when}, a consumer is stuck at offset {offset}, where it gets {reason}", invariant=RECOVERY_WORKS)
         if not has_open_transactions:
             self.ledger.require_all_committed(committed.batches, when)
+
+    def _has_valid_bounds(self) -> bool:
+        """Returns whether the operator has only changed files inside the partition of stopped nodes, and has accepted no loss."""
+        steps = self.case.steps
+        has_lost_power = any(isinstance(step, Stop) and step.shutdown is Shutdown.POWER_FAILURE for step in steps)
+        damages = [step for step in steps if isinstance(step, Damage)]
+        is_inside = all(damage.topic == TOPIC and damage.place.is_in_partition for damage in damages)
+        return is_inside and not (has_lost_power or self._has_damaged_running_node or self.consents)
 
     def _may_have_lost(self, topic: str) -> bool:
         return topic in self.consents or self._replicas.may_have_lost_records(topic)

@@ -62,8 +62,13 @@ class StoredLog:
         return {batch.id for batch in self.batches}
 
     def first_gap(self, offset: int) -> int:
-        """Returns the first offset from `offset` on that no readable batch has. Offsets before the first segment do not count."""
+        """Returns the first offset from `offset` on that no readable batch has. Offsets before the first segment do not count.
+
+        If segments overlap, the result is `offset` itself, because they look like a truncation that a power failure has undone.
+        """
         offset = max(offset, self.start_offset)
+        if len(self.ids) < len(self.batches):
+            return offset
         for batch in self.batches:
             if batch.base_offset <= offset < batch.end_offset:
                 offset = batch.end_offset

@@ -16,6 +16,7 @@ from raftkafka.controller.unclean_recovery import best_logs, known_end_offset
 from raftkafka.metadata.control_messages import LogReport
 from raftkafka.protocol.messages.describe_failures import NotableLog
 from raftkafka.storage.damage.holes import Availability
+from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC
 
 Logs = Mapping[PartitionKey, Mapping[int, NotableLog]]
 """The damaged logs and those without a leader, by partition and node."""
@@ -23,6 +24,10 @@ Logs = Mapping[PartitionKey, Mapping[int, NotableLog]]
 _OPEN_TRANSACTIONS = (
     "An open transaction whose marker is lost blocks read_committed consumers, and the next commit or abort of its producer decides it\n"
     "again. To abort it instead, run `kafka-transactions abort --topic TOPIC --partition N --start-offset OFFSET` after the election."
+)
+_COORDINATOR_LOSS = (
+    "A transaction that its coordinator forgets stays open, and blocks read_committed consumers. After the election, find such\n"
+    "transactions with `kafka-transactions find-hanging --broker-id NODE`, and end them with `kafka-transactions abort`."
 )
 
 
@@ -47,13 +52,14 @@ def holes_report(view: ClusterView, logs: Logs, *, everything: bool) -> str:
 
 
 def _holes_sentence(view: ClusterView, partition: PartitionView, node_id: int, log: NotableLog) -> str:
-    offsets = listed([_offsets(hole.start_offset, hole.end_offset) for hole in log.holes])
+    ranges = listed([_offsets(hole.start_offset, hole.end_offset) for hole in log.holes])
+    offsets = f"{_noun(sum(hole.end_offset - hole.start_offset for hole in log.holes))} {ranges}"
     if log.availability == Availability.LOST:
-        return f"no replica can read the offsets {offsets}, so consumers skip them. To get them back, restore the files on a stopped node."
+        return f"no replica can read {offsets}, so consumers skip those records. To get them back, restore the files on a stopped node."
     if log.availability == Availability.UNKNOWN:
-        return f"node {node_id} cannot read the offsets {offsets}, and is fetching them from the other replicas."
+        return f"node {node_id} cannot read {offsets}, and is fetching those records from the other replicas."
     absent = [replica for replica in partition.replicas if replica not in view.live or replica in partition.offline]
-    return f"node {node_id} cannot read the offsets {offsets}. It fetches them when {_any_of(absent)} returns."
+    return f"node {node_id} cannot read {offsets}. It fetches those records when {_any_of(absent)} returns."
 
 
 def awaits_consent(partition: PartitionView, view: ClusterView, logs: Logs) -> bool:
@@ -72,16 +78,16 @@ def consent_report(view: ClusterView, logs: Logs, *, everything: bool) -> str:
         if awaits_consent(partition, view, logs):
             reports = _reports(partition, view, logs)
             end_offset = known_end_offset(reports)
-            node_id = next(node_id for node_id, report in reports.items() if report.expected_end_offset == end_offset)
+            best_id = best_logs(reports)[0]
             lines.append(
-                f"{partition.id} has no leader, because every replica lacks acknowledged records. The log end offset of node {node_id} "
-                f"was {end_offset}, and is now {reports[node_id].end_offset}."
+                f"{partition.id} has no leader, because every replica lacks acknowledged records. Its log end offset was {end_offset}, "
+                f"but the best replica, on node {best_id}, now ends at {reports[best_id].end_offset}."
             )
     if not lines:
         return ""
     remedy = (
         "If you have the missing files of any replica, stop its node, copy them into the partition's directory and start the node.\n"
-        "That directory exists again, even if you had moved it away."
+        "If you had moved that directory away, the node has created an empty one. Copy the files into it."
     )
     return "\n".join([*_bounded(lines, everything=everything), remedy])
 
@@ -107,6 +113,7 @@ def unclean_election_report(layout: ClusterLayout, view: ClusterView, logs: Logs
             "idempotent producers that wrote them. It would lose:",
             *_bounded(losses, everything=everything),
             *([_OPEN_TRANSACTIONS] if any(_open_transactions(partition, view, logs) for partition in electable) else []),
+            *([_COORDINATOR_LOSS] if any(partition.topic == TRANSACTIONS_TOPIC for partition in electable) else []),
             "To accept that loss, run:",
             f"  {own_name()} {shlex.join(words)}",
         ]

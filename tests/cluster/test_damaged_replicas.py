@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, NewTopic
 
 from raftkafka.cluster.status import status_of
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
@@ -156,7 +157,7 @@ def test_status_names_the_stopped_replica_that_can_fill_a_hole(own_cluster: Star
     with segment_of(cluster, leader, "t").open("r+b") as file:
         file.write(bytes(HEADER_SIZE))
     cluster.start(leader)
-    wait_until(lambda: f"It fetches them when node {follower} returns." in status_of(cluster.layout).text, what="the status")
+    wait_until(lambda: f"It fetches those records when node {follower} returns." in status_of(cluster.layout).text, what="the status")
     assert not json.loads(status_of(cluster.layout).line)["well"]
     cluster.start(follower)
     assert consume(cluster, "t", len(VALUES)) == VALUES
@@ -191,7 +192,7 @@ def test_partition_whose_acknowledged_records_are_on_no_replica_waits_for_the_op
         assert consume(cluster, "t", 31) == [*VALUES[:30], b"new"]
     else:
         wait_until(lambda: loss in status_of(cluster.layout).text, what="the status")
-        assert f"The log end offset of node {leader} was 100, and is now 0." in status_of(cluster.layout).text
+        assert f"was 100, but the best replica, on node {follower}, now ends at 30." in status_of(cluster.layout).text
         cluster.stop(leader)
         shutil.move(tmp_path / "saved", segment)
         cluster.start(leader)
@@ -205,6 +206,32 @@ def test_status_says_what_an_election_without_a_stopped_replica_would_lose(own_c
     cluster.start(follower)
     run_advised_election(cluster, loss=f"- t-0: any records from offset 30 on, which node {leader} may have.")
     assert consume(cluster, "t", 30) == VALUES[:30]
+
+
+def test_status_warns_that_an_election_leaves_transactions_open(own_cluster: Start) -> None:
+    """The follower misses the commit, both in the topic and in the coordinator's log."""
+    topic_settings = {"num.partitions": "1", "replication.factor": "2", "min.isr": "1"}
+    cluster = own_cluster(settings={f"transaction.state.log.{name}": value for name, value in topic_settings.items()})
+    producer = Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": "p"})
+    producer.init_transactions(TIMEOUT_S)
+    leader, follower = cluster.partition_view("__transaction_state").replicas
+    topic = NewTopic("t", num_partitions=1, replica_assignment=[[leader, follower]], config={"min.insync.replicas": "1"})
+    admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
+    admin.create_topics([topic])["t"].result(TIMEOUT_S)
+    producer.begin_transaction()
+    producer.produce("t", b"value")
+    assert producer.flush(TIMEOUT_S) == 0
+    cluster.stop(follower)
+    producer.commit_transaction(TIMEOUT_S)
+    cluster.stop(leader)
+    cluster.start(follower)
+    warnings = ("Transactions would be open from the offset 0.", "kafka-transactions abort --topic", "kafka-transactions find-hanging")
+
+    def has_all_warnings() -> bool:
+        text = status_of(cluster.layout).text
+        return all(warning in text for warning in warnings)
+
+    wait_until(has_all_warnings, what=f"a status with {warnings}")
 
 
 def test_only_replica_serves_the_records_around_a_hole_and_all_of_them_when_the_file_is_restored() -> None:

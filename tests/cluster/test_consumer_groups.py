@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import select
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
@@ -159,8 +160,15 @@ def test_partitions_of_a_killed_java_consumer_are_reassigned(own_cluster: Start,
     for name, value in {"group.protocol": protocol, **session}.items():
         arguments += ["--command-property", f"{name}={value}"]
     java = apache_kafka.start_tool("kafka-console-consumer", *arguments)
+
+    def has_printed() -> bool:
+        readers.run_for(0.1)
+        readable, _, _ = select.select([java.stdout], [], [], 0)
+        return bool(readable)
+
     try:
         readers.wait_for(3)
+        wait_until(has_printed, what="the Java consumer's first record")
         cluster.kill(cluster.leader_of(OFFSETS_TOPIC, partition_for(readers.group, 5)))
         readers.run_for(2)
         readers.wait_for(3)

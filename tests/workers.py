@@ -1,4 +1,4 @@
-"""A pytest plugin that chooses the number of workers for `-n auto`, and groups and orders the tests for `--dist loadgroup`.
+"""A pytest plugin for the workers of pytest-xdist: their number for `-n auto`, their share of the CPUs, and their groups of tests.
 
 PYTEST_XDIST_AUTO_NUM_WORKERS overrides the number of workers.
 """
@@ -6,10 +6,13 @@ PYTEST_XDIST_AUTO_NUM_WORKERS overrides the number of workers.
 from __future__ import annotations
 
 import collections
+import contextlib
 import math
 import os
+import signal
 from collections.abc import Generator
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -17,7 +20,9 @@ from raftkafka.cluster.ports import MAX_SHARES
 from raftkafka.operating_system import usable_cpu_count
 
 _CPU_QUOTA = Path("/sys/fs/cgroup/cpu.max")
+_AUTOGROUP = Path("/proc/sys/kernel/sched_autogroup_enabled")
 _CORES_PER_JAVA_WORKER = 2
+_worker_pids: list[int] = []
 
 
 def core_count(quota_path: Path = _CPU_QUOTA) -> int:
@@ -41,6 +46,31 @@ def java_worker_count(cores: int) -> int:
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--extra-workers", type=int, default=1, help="how many more workers than cores `-n auto --dist loadgroup` starts")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    """Gives each worker a session of its own if Linux shares the CPUs equally among sessions.
+
+    Every node has its own session. All workers together, with their clients, JVMs and browsers, would otherwise get as much CPU time as
+    one node, and their timeouts would expire on a busy machine.
+    """
+    if hasattr(config, "workerinput") and _AUTOGROUP.exists() and _AUTOGROUP.read_text().strip() == "1":
+        os.setsid()
+        with contextlib.suppress(OSError):  # Between sessions, only this nice value counts.
+            Path("/proc/self/autogroup").write_text(str(os.nice(0)))
+
+
+def pytest_keyboard_interrupt() -> None:
+    """Passes Ctrl-C on to the workers in sessions of their own, so that their fixtures stop their nodes."""
+    for pid in _worker_pids:
+        with contextlib.suppress(ProcessLookupError):
+            if os.getsid(pid) == pid:
+                os.killpg(pid, signal.SIGINT)
+
+
+def pytest_xdist_newgateway(gateway: Any) -> None:
+    """Remembers the pid of a new worker."""
+    _worker_pids.append(gateway.remote_exec("import os; channel.send(os.getpid())").receive())
 
 
 @pytest.hookimpl(tryfirst=True)

@@ -99,9 +99,13 @@ def test_apache_console_clients_are_judged_by_their_settings(tmp_path: Path) -> 
     # Nothing is produced or fetched before the careless producer runs, so the first faults are aimed at it.
     output = tmp_path / "consumed"
     consumed = shlex.quote(str(output))
+    # The producer changes its partition after batch.size bytes. The test stops after one crash, which must hit the present partition.
+    careless = tool("kafka-console-producer", "client.id=careless", "acks=1", "enable.idempotence=false", options="--batch-size 1000000")
+    # Without a group, the consumer would not commit, and the run would wait a minute for its first commit.
+    consumer = tool("kafka-console-consumer", "allow.auto.create.topics=false", options="--from-beginning --group readers")
     script = f"""
-        {lines("a")} | {tool("kafka-console-producer", "client.id=careless", "acks=1", "enable.idempotence=false")} &
-        {tool("kafka-console-consumer", "allow.auto.create.topics=false", options="--from-beginning")} > {consumed} &
+        {lines("a")} | {careless} &
+        {consumer} > {consumed} &
         (until [ -s {consumed} ]; do sleep 0.1; done; {lines("b")}) | {tool("kafka-console-producer")} &
         wait
     """

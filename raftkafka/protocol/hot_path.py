@@ -112,6 +112,8 @@ def read_count(buffer: memoryview, offset: int, flexible: bool, *, min_element_b
         count, offset = INT32.unpack_from(buffer, offset)[0], offset + 4
     elif (count := buffer[offset] - 1) < 0x7F:
         offset += 1
+        if count == 0:  # Most arrays of an incremental fetch are empty.
+            return 0, offset
     else:
         count, offset = read_compact_length(buffer, offset)
     if count < -1 or count * min_element_bytes > len(buffer) - offset:

@@ -15,7 +15,8 @@ from __future__ import annotations
 
 import enum
 import struct
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
 from typing import NamedTuple
 
 from crc32c import crc32c
@@ -145,9 +146,13 @@ def read_attributes(buffer: Buffer) -> int:
     return _ATTRIBUTES.unpack_from(buffer, CRC_START)[0] if len(buffer) >= HEADER_SIZE else 0
 
 
+header_from_fields: Callable[[tuple[int, ...]], BatchHeader] = partial(tuple.__new__, BatchHeader)
+"""Builds a header from the unpacked fields. `BatchHeader._make` would add a Python call for each batch."""
+
+
 def read_header(buffer: Buffer, position: int = 0) -> BatchHeader:
     """Returns the header at `position`. The buffer must hold at least `HEADER_SIZE` bytes from there."""
-    return BatchHeader._make(HEADER.unpack_from(buffer, position))
+    return header_from_fields(HEADER.unpack_from(buffer, position))
 
 
 def batches(buffer: Buffer, position: int = 0) -> Iterator[tuple[int, BatchHeader]]:
@@ -155,7 +160,7 @@ def batches(buffer: Buffer, position: int = 0) -> Iterator[tuple[int, BatchHeade
     size = len(buffer)
     unpack = HEADER.unpack_from
     while position + HEADER_SIZE <= size:
-        header = BatchHeader._make(unpack(buffer, position))
+        header = header_from_fields(unpack(buffer, position))
         check_header(header)
         end = position + header.batch_length + LENGTH_OVERHEAD
         if end > size:

@@ -29,6 +29,7 @@ from raftkafka.storage.record_batch import (
     NO_TIMESTAMP,
     BatchHeader,
     check_header,
+    header_from_fields,
     validate,
 )
 
@@ -283,7 +284,7 @@ class LogSegment:
             chunk = self._read(position, min(_WALK_CHUNK_BYTES, end - position))
             inside = 0
             while inside + HEADER_SIZE <= len(chunk):
-                header = BatchHeader._make(HEADER.unpack_from(chunk, inside))
+                header = header_from_fields(HEADER.unpack_from(chunk, inside))
                 try:
                     check_header(header)
                 except CorruptRecord as error:
@@ -502,7 +503,7 @@ class LogSegment:
         end = max(self.offset_index.floor_position(position + len(data)) - position, 0)
         next_offset = start_offset
         while end + HEADER_SIZE <= len(data):
-            header = BatchHeader._make(HEADER.unpack_from(data, end))
+            header = header_from_fields(HEADER.unpack_from(data, end))
             check_header(header)
             if end + header.size_bytes > len(data):
                 next_offset = header.base_offset

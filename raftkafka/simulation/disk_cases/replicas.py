@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from raftkafka.simulation.disk_cases.cases import TOPIC, TOPICS, Case
+from raftkafka.simulation.disk_cases.cases import TOPIC, TOPICS, Case, Shutdown
 from raftkafka.simulation.disk_cases.ledger import Logs, readable_ids
 from raftkafka.simulation.disk_cases.runtime import Runtime
 from raftkafka.simulation.disk_cases.stored_logs import BatchId, StoredLog, read_log, recovery_point
@@ -22,12 +22,15 @@ class Replicas:
     def __init__(self, case: Case, runtime: Runtime) -> None:
         self.topic_ids: Mapping[str, bytes] = {}
         self._node_ids = case.replicas
+        self._min_isr = case.min_isr
         self._runtime = runtime
         self._stop_order: dict[int, int] = {}
         """The number of the step at which each stopped node was stopped."""
         self._stop_count = 0
         self._stale: set[int] = set()
         self._damaged: set[int] = set()
+        self._ineligible: set[int] = set()
+        """The nodes that have shut down gracefully with min.insync.replicas=1. Each may have left the ISR to a dead node, and is in no ELR."""
         self._recovery_points: dict[int, dict[str, int]] = {}
         """The end of the fsynced data by topic, for each node that is down after a power failure."""
         self._ever_stored: dict[str, set[BatchId]] = {topic: set() for topic in TOPICS}
@@ -44,7 +47,9 @@ class Replicas:
     def note_write(self) -> None:
         self._stale.update(self._stop_order)
 
-    def note_stop(self, node_ids: Collection[int]) -> None:
+    def note_stop(self, node_ids: Collection[int], shutdown: Shutdown) -> None:
+        if shutdown is Shutdown.GRACEFUL and self._min_isr == 1:
+            self._ineligible.update(node_ids)
         self._stop_count += 1
         self._stop_order |= {node_id: self._stop_count for node_id in node_ids if node_id not in self._stop_order}
 
@@ -53,6 +58,7 @@ class Replicas:
             self._stop_order.pop(node_id, None)
             self._recovery_points.pop(node_id, None)
             self._stale.discard(node_id)
+            self._ineligible.discard(node_id)
 
     def note_power_failure(self, node_ids: Collection[int]) -> None:
         for node_id in set(node_ids).intersection(self._node_ids):
@@ -115,6 +121,6 @@ class Replicas:
 
         def stays_eligible(other: int) -> bool:
             outlasts = other not in self._stop_order or self._stop_order[other] >= self._stop_order[node_id]
-            return outlasts and other not in self._damaged and other not in self._recovery_points
+            return outlasts and other not in (*self._damaged, *self._recovery_points, *self._ineligible)
 
         return node_id not in self._stale and not any(map(stays_eligible, self._node_ids))

@@ -164,7 +164,7 @@ class CaseRun:
                 assert_never(step)
 
     def _stop(self, step: Stop) -> None:
-        self._replicas.note_stop(step.node_ids)
+        self._replicas.note_stop(step.node_ids, step.shutdown)
         if step.shutdown is Shutdown.POWER_FAILURE:
             self._change_disks(lambda: self._cut_power(step.node_ids))
         else:

@@ -43,7 +43,7 @@ def decide_correlated_failure(
     events = [*observe_changes(image, changes)]
     after, _ = image.apply(changes, image.offset, image.epoch)
     for node_id in sorted(down):
-        changes = changes_without(after, settings, node_id, unclean=False)
+        changes = changes_without(after, settings, node_id, unclean=False, down=down | {returning})
         fence = BrokerRegistrationChangeRecord(node_id=node_id, broker_epoch=image.brokers[node_id].broker_epoch, fenced=True)
         events += [
             observed("broker-fenced", node=node_id, why=phrase("reasons.unresponsive")),

@@ -5,7 +5,7 @@ Invariant: a broker's fencing and the resulting leader changes are one entry in 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
 import attrs
 
@@ -41,11 +41,12 @@ def may_lead(image: MetadataImage, partition: PartitionRegistration, live: froze
 
 
 def changes_without(
-    image: MetadataImage, settings: BrokerSettings, node_id: NodeId, *, unclean: bool, is_copy: bool = False
+    image: MetadataImage, settings: BrokerSettings, node_id: NodeId, *, unclean: bool, is_copy: bool = False, down: Collection[NodeId] = ()
 ) -> list[PartitionChangeRecord]:
     """Returns the changes that remove a broker from all ISRs. With `unclean` it may have lost records, so it leaves all ELRs too.
 
-    With `is_copy` it may lack any number of records, so it also loses its priority as the last known leader.
+    With `is_copy` it may lack any number of records, so it also loses its priority as the last known leader. The brokers in
+    `down` are not elected, although they are not fenced yet.
     """
 
     def concerns(partition: PartitionRegistration) -> bool:
@@ -56,7 +57,7 @@ def changes_without(
         isr = tuple(replica for replica in partition.isr if replica != node_id)
         return PartitionTarget(isr=isr, unclean_shutdown=(node_id,) if unclean else (), incomplete=node_id if is_copy else None)
 
-    return _changes(image, settings, concerns, target, live=active_brokers(image) - {node_id})
+    return _changes(image, settings, concerns, target, live=active_brokers(image) - {node_id, *down})
 
 
 def changes_without_group(image: MetadataImage, settings: BrokerSettings, leaving: frozenset[NodeId]) -> list[PartitionChangeRecord]:

@@ -73,3 +73,17 @@ def test_silent_but_live_broker_is_unfenced_by_its_next_heartbeat() -> None:
     assert restart(world, 2) == ErrorCode.NONE
     assert not world.heartbeat(1).is_fenced
     assert world.partition("t").leader == 1
+
+
+def test_unclean_election_does_not_choose_a_broker_that_is_known_to_be_down() -> None:
+    """The election would not make the partition available, and the only replica with all records would lose its eligibility."""
+    world = World(unclean_leader_election_enable=True).join(1, 2, 3)
+    world.create("t")
+    world.create("all-in-sync")
+    world.propose_isr("t", [1])
+    world.controller.lost_leadership(world.now_ms)
+    world.controller.gained_leadership(2, world.image, world.now_ms)
+    world.now_ms += GRACE_MS
+    assert restart(world, 2) == ErrorCode.NONE
+    partition = world.partition("t")
+    assert (partition.leader, partition.elr) == (NO_NODE, (1,))

@@ -30,7 +30,7 @@ class Replicas:
         self._stale: set[int] = set()
         self._damaged: set[int] = set()
         self._ineligible: set[int] = set()
-        """The nodes that have shut down gracefully with min.insync.replicas=1. Each may have left the ISR to a dead node, and is in no ELR."""
+        """The nodes that have shut down gracefully with min.insync.replicas=1. Each may have left the ISR to a dead node."""
         self._recovery_points: dict[int, dict[str, int]] = {}
         """The end of the fsynced data by topic, for each node that is down after a power failure."""
         self._ever_stored: dict[str, set[BatchId]] = {topic: set() for topic in TOPICS}

@@ -124,12 +124,12 @@ class Ledger:
             if transaction.outcome is Outcome.OPEN and transaction.version == 1:
                 transaction.has_lost_outcome = True
 
-    def forgive_false_duplicates(self) -> None:
+    def forgive_false_duplicates(self, logs: Logs) -> None:
         """Stops expecting a new transactional batch that was acknowledged as a retry of an old one, at the offset of the old one.
 
         A coordinator that has lost records can give a producer the same epoch again, in which its sequence numbers start anew.
         """
-        old_offsets = {base_offset for base_offset, _ in self.expected & self._acknowledged_before_damage}
+        old_offsets = {base_offset for base_offset, _ in readable_ids(logs) & self._acknowledged_before_damage}
         new = self.expected - self._acknowledged_before_damage
         self.expected -= {(offset, crc) for offset, crc in new if offset in old_offsets and self._written[crc].transaction is not None}
 

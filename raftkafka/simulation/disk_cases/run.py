@@ -235,7 +235,7 @@ class CaseRun:
             if self._running_with_damage:
                 self.ledger.keep_only(self._replicas.read(TOPIC))
         if self._may_have_lost(TRANSACTION_STATE):
-            self.ledger.forgive_false_duplicates()
+            self.ledger.forgive_false_duplicates(self._replicas.read(TOPIC))
         self._end_transactions()
         self._restart_if_damage_is_unnoticed()
 

@@ -102,7 +102,11 @@ class ConfigAdmin:
         while self.running:
             resources, values = rng.choice(self._choices)
             names = rng.sample(list(values), min(len(values), rng.randint(1, 2)))
-            await self._alter(rng.choice(resources), {name: rng.choice(values[name]) for name in names})
+            resource = rng.choice(resources)
+            changes = {name: rng.choice(values[name]) for name in names}
+            if "cleanup.policy" in changes:  # The checkers of a table expect every key, but the brokers may have a short retention.
+                changes["retention.ms"] = "-1"
+            await self._alter(resource, changes)
             await heap.sleep(1 + rng.randrange(2 * self._settings.config_interval_ms))
         while True:  # A request without a response may take effect at any later time.
             for topic in self._topics:

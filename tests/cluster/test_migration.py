@@ -41,6 +41,8 @@ ONE_NODE = "".join(
 )
 QUICK = "offset.flush.interval.ms = 1000\n"
 """A busy MirrorMaker postpones the translation of the last offset until its next flush, which by default comes after a minute."""
+NO_PLUGIN_SCAN = "plugin.discovery = service_load\n"
+"""By default, each of MirrorMaker's two workers scans all jars for plugins, which takes most of a minute on a busy machine."""
 
 
 @pytest.fixture
@@ -154,7 +156,7 @@ def configuration(page_part: str, *, source: str, target: str, topic: str) -> st
     assert names is not None
     for name, address in ((names[1], source), (names[2], target)):
         block = re.sub(rf"(?m)^{name}\.bootstrap\.servers = .*$", f"{name}.bootstrap.servers = {address}", block)
-    return re.sub(r"(?m)^(\w+->\w+\.topics) = .*$", rf"\1 = {topic}", block) + ONE_NODE + QUICK
+    return re.sub(r"(?m)^(\w+->\w+\.topics) = .*$", rf"\1 = {topic}", block) + ONE_NODE + QUICK + NO_PLUGIN_SCAN
 
 
 @pytest.mark.parametrize(("part", "way"), [(1, "to Apache Kafka"), (2, "back")], ids=["to-apache-kafka", "from-apache-kafka"])

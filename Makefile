@@ -207,11 +207,12 @@ references: $(VENV)/.dev ## update the reference pages that come from the code
 	@$(PY) -m tests.project.test_compatibility
 	@$(PY) -m tests.project.test_configuration_page
 
-.PHONY: test test-rest test-all computing-tests waiting-tests rest-computing rest-waiting rest-java
+.PHONY: test test-rest test-sweeps test-all computing-tests waiting-tests rest-computing rest-waiting rest-java
 .PHONY: check format lint types linux-types layers fast-tests fast-tests-of-the-rest coverage bench
 
-# `make test-rest` runs the tests that match this expression, and `make test` runs the others. CONTRIBUTING.md explains the markers.
-REST := long or java or go or node or browser or ((slow or cluster) and not essential)
+# `make test-rest` runs the tests that match this expression, and `make test` runs the others, except for the sweeps.
+# CONTRIBUTING.md explains the markers.
+REST := (long or java or go or node or browser or ((slow or cluster) and not essential)) and not sweep
 
 # tests/workers.py chooses the number of workers and the order of the files. tests/durations.py writes build/durations/TARGET.csv.
 # Without cached bytecode, each worker would compile all test modules again.
@@ -221,16 +222,19 @@ BY_FILE := -n auto --dist loadgroup --no-loadscope-reorder
 test: $(VENV)/.dev $(if $(filter tests,$(T)),,lint types layers) ## test every package, in about five minutes | T=tests/raft (lint, types and all tests of a part)
 ifeq ($(T),tests)
 	@echo "Collecting the tests, which can take a minute. Then each dot is a test that has passed."
-	@$(PYTEST) $(BY_FILE) -m 'not ($(REST))' tests
+	@$(PYTEST) $(BY_FILE) -m 'not (sweep or $(REST))' tests
 else
 	@$(PY) -m pytest $(call setting,T)
 endif
 
 # In one run, the CPU-bound tests and the static checks fill the time in which the tests of real processes wait.
-test-rest: $(VENV)/.dev ## run lint, types and the tests that make test leaves out
+test-rest: $(VENV)/.dev ## run lint, types and the slower tests, except for the sweeps
 	@$(MAKE) -j3 -k waiting-tests computing-tests lint types layers MARKERS='$(REST)'
 
-test-all: $(VENV)/.dev ## run everything that make test and make test-rest run
+test-sweeps: $(VENV)/.dev ## run the further seeds and combinations of some tests
+	@$(MAKE) -j2 -k waiting-tests computing-tests MARKERS=sweep
+
+test-all: $(VENV)/.dev ## run make test, make test-rest and make test-sweeps
 	@$(MAKE) -j3 -k waiting-tests computing-tests lint types layers MARKERS=
 
 # The GitHub workflow runs the tests of `make test-rest` as these three jobs.
@@ -274,7 +278,7 @@ layers: $(VENV)/.dev
 	@output=$$($(VENV)/bin/lint-imports 2>&1) || { echo "$$output"; exit 1; }
 
 # The fast tests are split into two halves of similar duration, which run in parallel on two cores.
-FAST = HYPOTHESIS_PROFILE=fast $(PYTEST) -m 'not (slow or cluster or $(REST))'
+FAST = HYPOTHESIS_PROFILE=fast $(PYTEST) -m 'not (slow or cluster or sweep or $(REST))'
 
 HALF := tests/protocol tests/project tests/broker tests/raft tests/replication
 

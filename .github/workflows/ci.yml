@@ -24,7 +24,7 @@ jobs:
           python-version: "3.11"
       - run: make -j2 -k lint types layers docs
 
-  # Together, the four targets run each test once.
+  # Together, the four targets run each test of the first two tiers once.
   test:
     name: make ${{ matrix.target }} (${{ matrix.platform.os }}, Python ${{ matrix.platform.python }})
     runs-on: ${{ matrix.platform.os }}

@@ -22,6 +22,23 @@ jobs:
       # Each run tries new seeds. The log has the command that repeats a failed one.
       - run: make soak FRESH=1
 
+  sweeps:
+    name: make test-sweeps
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # The upgrade tests run released commits.
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.13"
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: "21"
+      - run: make test-sweeps
+
   grader:
     name: make test-grader PROJECT=${{ matrix.project }}
     runs-on: ubuntu-latest

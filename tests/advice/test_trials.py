@@ -20,6 +20,7 @@ from tests.advice.trials import TRIALS
 pytestmark = [pytest.mark.cluster, pytest.mark.slow, pytest.mark.long]
 
 FRAMEWORKS = ("spring", "kafka-streams", "kafka-connect")
+SAMPLED_LIBRARY = "librdkafka"
 
 
 def cases() -> list[object]:
@@ -28,6 +29,8 @@ def cases() -> list[object]:
         if library in FRAMEWORKS and os.environ.get("ADVICE_FRAMEWORKS") != "1":
             continue
         marks = [getattr(pytest.mark, driver.toolchain)] if driver.toolchain else []
+        if library != SAMPLED_LIBRARY:
+            marks.append(pytest.mark.sweep)
         for remedy, lines in REMEDIES.items():
             if library in lines and needs_trial(lines[library]):
                 found.append(pytest.param(library, remedy, marks=marks, id=f"{library}-{remedy}"))

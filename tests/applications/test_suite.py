@@ -8,6 +8,7 @@ import pytest
 
 from tests.applications.runner import VARIANTS
 from tests.applications.suite import APPLICATIONS, HERE, SUITE
+from tests.sweeps import with_sweep
 
 
 def test_every_application_has_an_expected_finding() -> None:
@@ -16,12 +17,11 @@ def test_every_application_has_an_expected_finding() -> None:
 
 @pytest.mark.cluster
 @pytest.mark.long
-def test_bugs_are_found_and_their_twins_pass(tmp_path: Path) -> None:
+@pytest.mark.parametrize("name", with_sweep(["commit-first", "abort-without-rewind", "no-retries"], sample=["commit-first"]))
+def test_bug_is_found_and_its_twin_passes(name: str, tmp_path: Path) -> None:
     """The brokers hold back a request to provoke each of these bugs, so none of them is found only by luck."""
-    applications = [APPLICATIONS[name] for name in ("commit-first", "abort-without-rewind", "no-retries")]
-    count = len(applications) * len(VARIANTS)
-    # A run mostly waits, so all of them run at the same time.
-    outcomes = list(SUITE.run_all(applications, variants=VARIANTS, seeds=[1], jobs=count, output=tmp_path))
-    assert len(outcomes) == count
+    # A run mostly waits, so the bug and its twin run at the same time.
+    outcomes = list(SUITE.run_all([APPLICATIONS[name]], variants=VARIANTS, seeds=[1], jobs=len(VARIANTS), output=tmp_path))
+    assert len(outcomes) == len(VARIANTS)
     wrong = [f"{outcome}\n{outcome.path.read_text()}" for outcome in outcomes if not outcome.is_expected]
     assert not wrong, "\n".join(wrong)

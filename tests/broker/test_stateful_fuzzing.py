@@ -18,6 +18,7 @@ from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest,
 from raftkafka.protocol.registry import APIS
 from tests.broker.fuzzing_client import ODD_STRINGS, TOPICS, FuzzingClient
 from tests.broker.one_node import OneNode
+from tests.sweeps import with_sweep
 
 BY_NAME = {api.name: api for api in APIS.values()}
 SUBJECTS = {
@@ -44,7 +45,7 @@ SMALL = {
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", with_sweep(range(3), sample=[0]))
 @pytest.mark.parametrize("subject", SUBJECTS)
 def test_every_request_gets_a_response_without_unexpected_errors(subject: str, seed: int) -> None:
     run_clients(SUBJECTS[subject].split(), random.Random(seed))

@@ -11,6 +11,7 @@ from confluent_kafka import Producer
 
 from raftkafka.cluster.waiting import wait_until
 from tests.console.browser import NEEDS_BROWSER, TIMEOUT_S, Running, expect, running_cluster
+from tests.sweeps import with_sweep
 
 pytestmark = [*NEEDS_BROWSER, pytest.mark.long]
 
@@ -79,7 +80,7 @@ def wait_until_true(page: Any, cluster: Running, states: dict[str, str], nodes: 
     return wait_until(true_banner, what=f"the states {states} and the matching produce results", timeout_s=2 * TIMEOUT_S)
 
 
-@pytest.mark.parametrize("fault", FAULTS)
+@pytest.mark.parametrize("fault", with_sweep(FAULTS, sample=["kill", "drop inbound", "no majority"]))
 def test_health_statement_matches_produce_attempts(page: Any, cluster: Running, fault: str) -> None:
     injections, removals, states, nodes = FAULTS[fault]
     expect(page.locator(".banner")).to_contain_text("The cluster is healthy", timeout=2_000 * TIMEOUT_S)

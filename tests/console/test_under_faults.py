@@ -22,6 +22,7 @@ from raftkafka.console.console import Console
 from raftkafka.console.polling.watcher import Watcher
 from raftkafka.console.target import Target
 from tests.console.browser import NAME, NEEDS_BROWSER, Running, expect, row_of, running_cluster
+from tests.sweeps import with_sweep
 
 pytestmark = [*NEEDS_BROWSER, pytest.mark.long]
 
@@ -170,7 +171,7 @@ def check_pages(cluster: Running, page: Any) -> None:
         page.goto("about:blank")
 
 
-@pytest.mark.parametrize("fault", FAULTS)
+@pytest.mark.parametrize("fault", with_sweep(FAULTS, sample=["isolate", "kill"]))
 def test_every_route_and_page_works_under_a_fault_of_one_node(cluster: Running, page: Any, fault: str) -> None:
     page.goto("about:blank")
     with injected(cluster, *FAULTS[fault]):

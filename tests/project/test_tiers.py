@@ -21,6 +21,7 @@ from tests import workers
 
 ROOT = Path(__file__).parents[2]
 OTHER_PROGRAMS = {"java", "go", "node", "browser"}
+SWEEPS = "test-sweeps"
 USES = {
     "a cluster from make": "tests/cluster/test_quick_start.py",
     "chaos runs": "tests/chaos/",
@@ -121,10 +122,25 @@ def imported_by(file: str) -> set[str]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("targets", [targets_of_the_ci_script(), targets_of_the_workflow(), ["test-all"]], ids=" ".join)
+@pytest.mark.parametrize(
+    "targets", [[*targets_of_the_ci_script(), SWEEPS], [*targets_of_the_workflow(), SWEEPS], ["test-all"]], ids=" ".join
+)
 def test_targets_run_each_test_exactly_once(suite: Suite, targets: list[str]) -> None:
     runs = collections.Counter(test for target in targets for test in suite.selected_by(target))
     assert {test.node_id: runs[test] for test in suite.tests if runs[test] != 1} == {}
+
+
+def test_scheduled_workflow_runs_the_sweeps() -> None:
+    workflow = yaml.safe_load((ROOT / ".github" / "workflows" / "scheduled.yml").read_text())
+    commands = [step.get("run") for job in workflow["jobs"].values() for step in job["steps"]]
+    assert f"make {SWEEPS}" in commands
+
+
+@pytest.mark.slow
+def test_every_file_with_a_sweep_has_tests_that_run_for_every_change(suite: Suite) -> None:
+    swept_files = {test.file for test in suite.selected_by(SWEEPS)}
+    sampled_files = {test.file for target in targets_of_the_ci_script() for test in suite.selected_by(target)}
+    assert swept_files - sampled_files == set()
 
 
 def test_ci_script_begins_with_the_first_tier() -> None:

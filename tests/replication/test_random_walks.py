@@ -40,6 +40,7 @@ def test_every_request_gets_one_response_and_every_success_is_true() -> None:
 
 
 @pytest.mark.long
+@pytest.mark.sweep
 def test_every_possible_pair_of_a_change_and_a_waiting_request_occurs() -> None:
     """An impossible pair fails the walk in which it occurs.
 

@@ -21,6 +21,7 @@ from raftkafka.simulation.world import Violation
 from raftkafka.storage.cleaner.transactions import CleanedTransactions
 from raftkafka.storage.record_batch import ControlType, Record, decode_records
 from tests.storage.test_cleaner_transactions import PRODUCER, with_open_transaction
+from tests.sweeps import with_sweep
 
 PARTITION = ("table", 0)
 SEEDS = range(1, 5)
@@ -80,7 +81,7 @@ def test_an_offset_keeps_its_record(table: Table) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", with_sweep(SEEDS, sample=[1]))
 def test_tables_survive_faults_while_they_are_compacted(seed: int) -> None:
     totals: Counter[str] = Counter()
 

@@ -1,7 +1,8 @@
 """With all safety rules enabled, no invariant is violated for fixed or random seeds in any profile. `make soak` runs two thousand seeds.
 
 A seed selects its profile by its remainder, so one rotation of consecutive seeds runs every profile once. Each test runs a part of a
-rotation in one process, which keeps it far below the timeout on a busy machine.
+rotation in one process, which keeps it far below the timeout on a busy machine. The first rotation runs for every change, and the others
+are a sweep.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ import sys
 import pytest
 
 from raftkafka.cli.sim_input import profiles_of
+from tests.sweeps import with_sweep
 
 pytestmark = pytest.mark.long
 
@@ -19,18 +21,24 @@ FIXED_SEEDS = 240
 FIXED_SEEDS_PER_TEST = 8
 RANDOM_SEEDS = 4
 SEARCH_SEEDS = 16
+PROFILE_COUNT = len(profiles_of("all"))
+
+
+def first_seeds(count: int) -> range:
+    """Returns the first seed of each test, for tests that together run `count` seeds."""
+    return range(1, 1 + count, FIXED_SEEDS_PER_TEST)
 
 
 def test_fixed_seeds_reach_every_profile() -> None:
-    assert len(profiles_of("all")) <= FIXED_SEEDS
+    assert PROFILE_COUNT <= FIXED_SEEDS
 
 
-@pytest.mark.parametrize("first_seed", range(1, 1 + FIXED_SEEDS, FIXED_SEEDS_PER_TEST))
+@pytest.mark.parametrize("first_seed", with_sweep(first_seeds(FIXED_SEEDS), sample=first_seeds(PROFILE_COUNT)))
 def test_fixed_seeds_pass_in_all_profiles(first_seed: int) -> None:
     check("all+mixed", "--seed", str(first_seed), count=FIXED_SEEDS_PER_TEST)
 
 
-@pytest.mark.parametrize("first_seed", range(1, 1 + SEARCH_SEEDS, FIXED_SEEDS_PER_TEST))
+@pytest.mark.parametrize("first_seed", with_sweep(first_seeds(SEARCH_SEEDS), sample=[1]))
 def test_fixed_seeds_of_the_search_pass(first_seed: int) -> None:
     check("search", "--seed", str(first_seed), count=FIXED_SEEDS_PER_TEST)
 

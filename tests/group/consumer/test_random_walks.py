@@ -13,6 +13,7 @@ from tests.coordinator.fake_log import FakeLog
 from tests.group.consumer.classic_member import Classic
 from tests.group.consumer.members import Member, described, named
 from tests.group.harness import World
+from tests.sweeps import with_sweep
 
 AGAIN = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.FENCED_INSTANCE_ID)
 
@@ -89,7 +90,7 @@ class Walk:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [pytest.param(seed, marks=pytest.mark.slow if seed >= 6 else ()) for seed in range(60)])
+@pytest.mark.parametrize("seed", with_sweep(range(60), sample=range(10)))
 @pytest.mark.long
 def test_no_partition_has_two_owners_and_all_are_eventually_assigned(seed: int) -> None:
     walk = Walk(seed)

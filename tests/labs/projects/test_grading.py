@@ -16,6 +16,7 @@ from raftkafka.teaching.labs.projects.catalog import PROJECTS
 from raftkafka.teaching.labs.projects.project import Project
 from raftkafka.teaching.labs.report import Report
 from tests.labs.projects.bugs import BUGS, SOLUTIONS, edited
+from tests.sweeps import with_sweep
 
 pytestmark = pytest.mark.slow
 
@@ -35,7 +36,7 @@ def is_explained_by(report: Report, key: str, language: str = "en") -> bool:
     return all(each in report.summary for each in literals)
 
 
-@pytest.mark.parametrize("name", SOLUTIONS)
+@pytest.mark.parametrize("name", with_sweep(SOLUTIONS, sample=["raft", "kafka_replication"]))
 def test_correct_solution_scores_100(name: str) -> None:
     report = graded(SOLUTIONS[name], seeds=SEEDS)
     assert (report.score, report.passed, report.trace) == (100, True, None), report.text

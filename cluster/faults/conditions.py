@@ -68,16 +68,6 @@ def combined(parts: Sequence[Conditions]) -> Conditions:
     )
 
 
-def links(senders: Iterable[int], receivers: Sequence[int]) -> frozenset[Link]:
-    """Returns the links from each sender to each receiver."""
-    return frozenset((sender, receiver) for sender in senders for receiver in receivers if sender != receiver)
-
-
-def both_ways(these: Sequence[int], those: Sequence[int]) -> frozenset[Link]:
-    """Returns the links between two sets of nodes, in both directions."""
-    return links(these, those) | links(those, these)
-
-
 def _merged(mappings: Iterable[Mapping[K, int]], merge: Callable[[int, int], int]) -> dict[K, int]:
     merged: dict[K, int] = {}
     for mapping in mappings:

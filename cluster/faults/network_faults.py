@@ -8,14 +8,16 @@ from pathlib import Path
 from random import Random
 
 from raftkafka.cluster.faults.active_fault import ACTIONS, ActiveFault
-from raftkafka.cluster.faults.conditions import CLIENTS, Conditions, Link, ResponseRule, both_ways, links
+from raftkafka.cluster.faults.conditions import CLIENTS, Conditions, Link, ResponseRule
 from raftkafka.cluster.faults.targets import Target, find_target, leader_of, led_partitions, nodes_text
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, ClusterLayout
+from raftkafka.faults import links
 from raftkafka.faults.parser import Fault, api_key_of, error_code_of, target_of
 
 MIN_DELAY_MS = 10
 DEFAULT_ERROR = "NOT_LEADER_OR_FOLLOWER"
+_LARGEST_FULLY_CONNECTED_RING = 3
 
 
 def link_faults(layout: ClusterLayout, from_ids: Sequence[int], to_ids: Sequence[int], *, one_way: bool, delay_ms: int) -> list[Fault]:
@@ -64,21 +66,21 @@ def isolate_controller(fault: ActiveFault) -> None:
 @ACTIONS.register("isolate-in")
 def isolate_in(fault: ActiveFault) -> None:
     target = fault.target()
-    _cut(fault, f"drop the inbound traffic of {target.text}", target, links(fault.others(target.nodes), target.nodes))
+    _cut(fault, f"drop the inbound traffic of {target.text}", target, links.one_way(fault.others(target.nodes), target.nodes))
 
 
 @ACTIONS.register("cut")
 def cut(fault: ActiveFault) -> None:
     target = fault.target()
     peers = _peers(fault, target)
-    _cut(fault, f"drop the traffic between {nodes_text(peers)} and {target.text}", target, both_ways(target.nodes, peers))
+    _cut(fault, f"drop the traffic between {nodes_text(peers)} and {target.text}", target, _between(target.nodes, peers))
 
 
 @ACTIONS.register("isolate-out", "cut-one-way")
 def cut_one_way(fault: ActiveFault) -> None:
     target = fault.target()
     peers = _peers(fault, target)
-    _cut(fault, f"drop the traffic to {nodes_text(peers)} from {target.text}", target, links(target.nodes, peers))
+    _cut(fault, f"drop the traffic to {nodes_text(peers)} from {target.text}", target, links.one_way(target.nodes, peers))
 
 
 @ACTIONS.register("one-way")
@@ -88,9 +90,9 @@ def one_way(fault: ActiveFault) -> None:
     if fault.rng.random() < 0.5:
         peers = peers[: 1 + int(fault.rng.random() * len(peers))]
     if fault.rng.random() < 0.5:
-        _cut(fault, f"drop the traffic to {nodes_text(peers)} from {target.text}", target, links(target.nodes, peers))
+        _cut(fault, f"drop the traffic to {nodes_text(peers)} from {target.text}", target, links.one_way(target.nodes, peers))
     else:
-        _cut(fault, f"drop the traffic from {nodes_text(peers)} to {target.text}", target, links(peers, target.nodes))
+        _cut(fault, f"drop the traffic from {nodes_text(peers)} to {target.text}", target, links.one_way(peers, target.nodes))
 
 
 @ACTIONS.register("minority")
@@ -116,10 +118,8 @@ def ring(fault: ActiveFault) -> None:
     """Each node reaches just enough neighbours for a majority. Three nodes form a bridge instead. The amount seeds the order."""
     order = list(fault.nodes.node_ids)
     (fault.rng if fault.spec.amount is None else Random(fault.amount)).shuffle(order)
-    count, reach = len(order), max(1, (len(order) // 2 + 1) // 2)
-    cuts = {(order[i], order[j]) for i in range(count) for j in range(count) if min((i - j) % count, (j - i) % count) > reach}
-    if cuts:
-        _cut(fault, f"a ring of {nodes_text(order)}, in which each reaches only its neighbours", _plain(order), cuts)
+    if len(order) > _LARGEST_FULLY_CONNECTED_RING:
+        _cut(fault, f"a ring of {nodes_text(order)}, in which each reaches only its neighbours", _plain(order), links.ring(order))
     else:
         _bridge(fault, order[:1])
 
@@ -130,14 +130,13 @@ def any_partition(fault: ActiveFault) -> None:
 
 
 def _isolate(fault: ActiveFault, target: Target) -> None:
-    _cut(fault, f"isolate {target.text}", target, both_ways(target.nodes, fault.others(target.nodes)))
+    _cut(fault, f"isolate {target.text}", target, links.isolation(fault.nodes.node_ids, target.nodes))
 
 
 def _bridge(fault: ActiveFault, bridge_ids: Sequence[int]) -> None:
-    others = fault.others(bridge_ids)
-    left, right = others[: len(others) // 2], others[len(others) // 2 :]
+    left, right = links.halves_beside(fault.nodes.node_ids, bridge_ids)
     text = f"isolate {nodes_text(left)} from {nodes_text(right)}, with {nodes_text(bridge_ids)} as a bridge"
-    _cut(fault, text, _plain(others), both_ways(left, right))
+    _cut(fault, text, _plain([*left, *right]), links.bridge(fault.nodes.node_ids, bridge_ids))
 
 
 def _cut(fault: ActiveFault, text: str, target: Target, cuts: Collection[Link]) -> None:
@@ -157,20 +156,20 @@ def slow_network(fault: ActiveFault) -> None:
     target = fault.target()
     peers = _peers(fault, target)
     text = f"add {fault.amount} ms to the traffic to {nodes_text(peers)} from {target.text}"
-    fault.impose(text, target, Conditions(delays_ms=dict.fromkeys(links(target.nodes, peers), fault.amount)))
+    fault.impose(text, target, Conditions(delays_ms=dict.fromkeys(links.one_way(target.nodes, peers), fault.amount)))
 
 
 @ACTIONS.register("slow-links")
 def slow_links(fault: ActiveFault) -> None:
     target = fault.target()
-    delays_ms = dict.fromkeys(links(target.nodes, target.nodes), (fault.amount + 1) // 2)
+    delays_ms = dict.fromkeys(links.one_way(target.nodes, target.nodes), (fault.amount + 1) // 2)
     fault.impose(f"add {fault.amount} ms to the round trip between any two nodes", target, Conditions(delays_ms=delays_ms))
 
 
 @ACTIONS.register("delay")
 def delay(fault: ActiveFault) -> None:
     target = fault.target()
-    own_links = sorted(both_ways(target.nodes, fault.nodes.node_ids))
+    own_links = sorted(set(_between(target.nodes, fault.nodes.node_ids)))
     delays_ms = {link: fault.rng.randint(min(MIN_DELAY_MS, fault.amount), fault.amount) for link in own_links}
     text = f"add up to {max(delays_ms.values(), default=0)} ms of delay to the traffic of {target.text}"
     fault.impose(text, target, Conditions(delays_ms=delays_ms))
@@ -180,7 +179,7 @@ def delay(fault: ActiveFault) -> None:
 def drop_connections(fault: ActiveFault) -> None:
     target = fault.target()
     peers = _peers(fault, target)
-    _reset(fault, f"reset the connections between {nodes_text(peers)} and {target.text}", target, links(target.nodes, peers))
+    _reset(fault, f"reset the connections between {nodes_text(peers)} and {target.text}", target, links.one_way(target.nodes, peers))
 
 
 def _reset(fault: ActiveFault, text: str, target: Target, reset_links: Collection[Link]) -> None:
@@ -195,20 +194,20 @@ def _reset(fault: ActiveFault, text: str, target: Target, reset_links: Collectio
 @ACTIONS.register("isolate-clients")
 def isolate_clients(fault: ActiveFault) -> None:
     target = fault.target()
-    _cut(fault, f"isolate the clients from {target.text}", target, both_ways(target.nodes, [CLIENTS]))
+    _cut(fault, f"isolate the clients from {target.text}", target, _between(target.nodes, [CLIENTS]))
 
 
 @ACTIONS.register("delay-clients")
 def delay_clients(fault: ActiveFault) -> None:
     target = fault.target()
-    delays_ms = dict.fromkeys(links(target.nodes, [CLIENTS]), fault.amount)
+    delays_ms = dict.fromkeys(links.one_way(target.nodes, [CLIENTS]), fault.amount)
     fault.impose(f"add {fault.amount} ms to the client traffic of {target.text}", target, Conditions(delays_ms=delays_ms))
 
 
 @ACTIONS.register("drop-client-connections")
 def drop_client_connections(fault: ActiveFault) -> None:
     target = fault.target()
-    _reset(fault, f"reset the client connections of {target.text}", target, links(target.nodes, [CLIENTS]))
+    _reset(fault, f"reset the client connections of {target.text}", target, links.one_way(target.nodes, [CLIENTS]))
 
 
 @ACTIONS.register("drop-response")
@@ -254,6 +253,10 @@ def _peers(fault: ActiveFault, target: Target) -> list[int]:
     if fault.spec.peer == "any":
         return fault.rng.sample(others, min(1, len(others)))
     return [node_id for node_id in find_target(fault, fault.spec.peer or "all").nodes if node_id in others]
+
+
+def _between(these: Sequence[int], those: Sequence[int]) -> list[Link]:
+    return links.both_ways(links.one_way(these, those))
 
 
 def _plain(node_ids: Sequence[int]) -> Target:

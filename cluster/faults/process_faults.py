@@ -9,9 +9,10 @@ import uuid
 from collections.abc import Sequence
 
 from raftkafka.cluster.faults.active_fault import ACTIONS, ActiveFault
-from raftkafka.cluster.faults.conditions import Conditions, both_ways
+from raftkafka.cluster.faults.conditions import Conditions
 from raftkafka.cluster.faults.targets import Target, nodes_text
 from raftkafka.cluster.layout import ClusterError, NodeLayout
+from raftkafka.faults import links
 from raftkafka.raft.checkpoint import CHECKPOINT_FILE
 from raftkafka.storage.directories.meta_properties import META_PROPERTIES_FILE, METADATA_DIRECTORY
 
@@ -47,7 +48,7 @@ def kill_with_lag(fault: ActiveFault) -> None:
     """Followers on one machine are rarely more than a millisecond behind, so a plain kill would hardly ever truncate a record."""
     target = fault.target()
     fault.announce(f"kill {target.text}, after {fault.amount} ms without replication", target)
-    fault.hold(Conditions(cuts=both_ways(target.nodes, fault.others(target.nodes))))
+    fault.hold(Conditions(cuts=frozenset(links.isolation(fault.nodes.node_ids, target.nodes))))
     if not fault.wait(fault.amount / 1000):
         fault.record.deviation = f"after only {1000 * (time.monotonic() - fault.began_monotonic_s):.0f} ms without replication"
         fault.record.text = f"kill {target.text}, {fault.record.deviation}"

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import random
 from collections.abc import Iterable
-from itertools import pairwise
 
+from raftkafka.faults import links
 from raftkafka.simulation.cluster_queries import controller_of, leaders_of
 from raftkafka.simulation.events import US_PER_MS, Event
 from raftkafka.simulation.faults.values import ACTIONS, Fault, Undo, skipped
@@ -23,7 +23,7 @@ SWIZZLE_STEP_MS = 100
 
 @ACTIONS.register("cut")
 def cut(world: World, fault: Fault) -> Undo:
-    return _cut(world, _both_ways(fault.links(world.machines)))
+    return _cut(world, links.both_ways(fault.links(world.machines)))
 
 
 @ACTIONS.register("cut-one-way")
@@ -38,12 +38,12 @@ def isolate(world: World, fault: Fault) -> Undo:
 
 @ACTIONS.register("isolate-in")
 def isolate_in(world: World, fault: Fault) -> Undo:
-    return _cut(world, [(other, fault.node) for other in world.machines if other != fault.node])
+    return _cut(world, links.one_way(world.machines, [fault.node]))
 
 
 @ACTIONS.register("isolate-out")
 def isolate_out(world: World, fault: Fault) -> Undo:
-    return _cut(world, [(fault.node, other) for other in world.machines if other != fault.node])
+    return _cut(world, links.one_way([fault.node], world.machines))
 
 
 @ACTIONS.register("isolate-leader")
@@ -61,7 +61,7 @@ def isolate_controller(world: World, fault: Fault) -> Undo:
 
 @ACTIONS.register("isolate-client")
 def isolate_client(world: World, fault: Fault) -> Undo:
-    return _clog(world, _both_ways([(f"c{fault.amount}", node) for node in world.machines]))
+    return _clog(world, links.isolation(world.machines, [f"c{fault.amount}"]))
 
 
 @ACTIONS.register("minority")
@@ -71,23 +71,20 @@ def minority(world: World, fault: Fault) -> Undo:
 
 @ACTIONS.register("ring")
 def ring(world: World, fault: Fault) -> Undo:
-    """Lets each node reach only its two neighbours in a ring. `amount` seeds the order of the ring."""
+    """Lets each node reach a different majority. `amount` seeds the order of the ring."""
     order = list(world.machines)
     random.Random(fault.amount).shuffle(order)
-    neighbours = dict.fromkeys(_both_ways([*pairwise(order), (order[-1], order[0])]))
-    return _cut(world, [(one, other) for one in order for other in order if one != other and (one, other) not in neighbours])
+    return _cut(world, links.ring(order))
 
 
 @ACTIONS.register("bridge")
 def bridge(world: World, fault: Fault) -> Undo:
-    others = [name for name in world.machines if name != fault.node]
-    half = len(others) // 2
-    return _cut(world, _both_ways([(one, other) for one in others[:half] for other in others[half:]]))
+    return _cut(world, links.bridge(world.machines, [fault.node]))
 
 
 @ACTIONS.register("clog")
 def clog(world: World, fault: Fault) -> Undo:
-    return _clog(world, _both_ways(fault.links(world.machines)))
+    return _clog(world, links.both_ways(fault.links(world.machines)))
 
 
 @ACTIONS.register("swizzle-clog")
@@ -99,7 +96,7 @@ def swizzle_clog(world: World, fault: Fault) -> Undo:
     scheduled: list[Event] = []
 
     def begin(node: str) -> None:
-        undos[node] = _clog(world, _both_ways([(node, other) for other in world.machines if other != node]))
+        undos[node] = _clog(world, links.isolation(world.machines, [node]))
 
     for index, node in enumerate(nodes):
         scheduled.append(world.heap.after(index * SWIZZLE_STEP_MS * US_PER_MS, lambda node=node: begin(node)))  # type: ignore[misc]
@@ -122,10 +119,10 @@ def drop_connections(world: World, fault: Fault) -> Undo:
 
 @ACTIONS.register("slow-network")
 def slow_network(world: World, fault: Fault) -> Undo:
-    links = fault.links(world.machines)
+    paths = fault.links(world.machines)
 
     def delay(delay_ms: int) -> None:
-        for node, peer in links:
+        for node, peer in paths:
             world.network.slow(node, peer, delay_ms * US_PER_MS)
 
     delay(fault.amount)
@@ -151,17 +148,17 @@ def refuse(world: World, fault: Fault) -> Undo:
 
 @ACTIONS.register("refuse-in")
 def refuse_in(world: World, fault: Fault) -> Undo:
-    return _refuse(world, fault, [(other, fault.node) for other in world.machines if other != fault.node])
+    return _refuse(world, fault, links.one_way(world.machines, [fault.node]))
 
 
 @ACTIONS.register("refuse-out")
 def refuse_out(world: World, fault: Fault) -> Undo:
-    return _refuse(world, fault, [(fault.node, other) for other in world.machines if other != fault.node])
+    return _refuse(world, fault, links.one_way([fault.node], world.machines))
 
 
 @ACTIONS.register("refuse-node")
 def refuse_node(world: World, fault: Fault) -> Undo:
-    return _refuse(world, fault, _both_ways([(fault.node, other) for other in world.machines if other != fault.node]))
+    return _refuse(world, fault, links.isolation(world.machines, [fault.node]))
 
 
 def _refuse(world: World, fault: Fault, paths: Paths) -> Undo:
@@ -180,13 +177,7 @@ def _refuse(world: World, fault: Fault, paths: Paths) -> Undo:
 
 
 def _isolate(world: World, nodes: Iterable[str]) -> Undo:
-    """Creates a network partition between these nodes and all others. The given nodes can still reach each other."""
-    inside = list(nodes)
-    return _cut(world, _both_ways([(node, other) for node in inside for other in world.machines if other not in inside]))
-
-
-def _both_ways(paths: Paths) -> Paths:
-    return [path for one, other in paths for path in ((one, other), (other, one))]
+    return _cut(world, links.isolation(world.machines, list(nodes)))
 
 
 def _cut(world: World, paths: Paths, *, may_reset: bool = True) -> Undo:

@@ -109,3 +109,16 @@ def test_plain_commits_belong_to_transactions_only_if_they_alternate(commits_eve
         if number % commits_every == 0:
             run.commit(number + 0.4, number)
     assert run.found() == expected
+
+
+@pytest.mark.parametrize(("sequence", "responds"), [(0, False), (0, True), (-1, False)])
+def test_record_that_its_first_attempt_stored_is_not_reordered_by_a_later_repeat(sequence: int, responds: bool) -> None:
+    def numbered(offset: int) -> int:
+        return sequence + offset if sequence >= 0 else -1
+
+    run = Run()
+    run.send(11, "a", key=b"k", sequence=sequence, responds=responds)
+    run.send(11.5, "a", key=b"k", sequence=sequence, responds=False, stored=False)
+    run.send(13, "b", key=b"k", sequence=numbered(1))
+    run.send(20, "a", key=b"k", sequence=numbered(2))
+    assert "reordered-by-retry" not in run.found()

@@ -68,7 +68,9 @@ def check_order(seen: Observations, logs: Logs) -> Iterator[Incident]:
             if not logs.is_stored(send):
                 if send.has_failed:
                     awaited.add(send)
-            elif not awaited.is_empty:  # Decoding is slow, and most batches follow no failure.
+                continue
+            awaited.remember(send)
+            if not awaited.is_empty:  # Decoding is slow, and most batches follow no failure.
                 for record in send.records():
                     retry = awaited.note_stored(record, send)
                     if retry is not None and retry.overtaken_by is not None:
@@ -152,15 +154,26 @@ class _AwaitedRetries:
     def __init__(self) -> None:
         self._by_key: dict[int, dict[int, _AwaitedRetry]] = {}
         """By the hashes of the key and the value. The records of a key are in the order of their first attempts."""
+        self._stored_sequences: set[object] = set()
+        self._stored_without_response: set[_Content] = set()
 
     @property
     def is_empty(self) -> bool:
         return not self._by_key
 
+    def remember(self, stored: Send) -> None:
+        """Remembers a stored batch. Its records have their place in the log, even if the producer retries them and those retries fail."""
+        if stored.header.producer_id >= 0:
+            self._stored_sequences.add(stored.sequence)
+        elif stored.has_failed:
+            self._stored_without_response.update(map(_content_of, stored.records()))
+
     def add(self, failed: Send) -> None:
-        """Begins to wait for the records of a failed batch."""
+        """Begins to wait for the records of a failed batch, unless an earlier attempt has stored them."""
+        if failed.sequence in self._stored_sequences:
+            return
         for record in failed.records():
-            if record.key is not None:
+            if record.key is not None and _content_of(record) not in self._stored_without_response:
                 by_value = self._by_key.setdefault(hash(record.key), {})
                 by_value.setdefault(hash(record.value), _AwaitedRetry(attempt=failed))
 

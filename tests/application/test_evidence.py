@@ -273,3 +273,10 @@ def test_only_a_steady_producer_is_blamed_for_stopping_together_with_its_leader(
         run.send(50 - (11 - number) * gap_s, [str(number)])
     run.elect(51, 2, lost_s=50)
     assert run.found() == expected
+
+
+@pytest.mark.parametrize(("commits_until_s", "findings"), [(11, ["stopped-working"]), (100, [])])
+def test_verified_output_does_not_excuse_the_end_of_commits_without_a_membership(commits_until_s: float, findings: list[str]) -> None:
+    run = consuming(fetches_until_s=100, commits_until_s=commits_until_s)
+    run.seen.member_events.clear()
+    assert [finding.kind.name for finding in run.verdict(Ending(is_verified=True)).findings] == findings

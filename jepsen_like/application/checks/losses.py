@@ -105,13 +105,14 @@ def without_answered_by_output(seen: Observations, backlogs: Sequence[Backlog]) 
     """Returns the backlogs that still matter when the output has every input.
 
     The output proves that the application works, which outranks a guess. It also shows that a consumer without a group was right to rest,
-    as one does that has restored a state store. A group member that has fallen silent is a fact all the same.
+    as one does that has restored a state store. A group member that has fallen silent is a fact all the same, and so are commits that have
+    ended, even those of a consumer that assigns its own partitions: its next start would process everything since then again.
     """
     members = {event.client for event in seen.member_events}
     remaining = []
     for backlog in backlogs:
-        is_consumer_without_group = bool(backlog.topics) and backlog.client not in members
-        if not backlog.is_guess and not is_consumer_without_group:
+        may_rest = bool(backlog.topics) and backlog.client not in members and not backlog.is_uncommitted
+        if not backlog.is_guess and not may_rest:
             remaining.append(backlog)
     return remaining
 

@@ -22,6 +22,8 @@ class Backlog:
     """The topics that the client reads. It is empty for a producer."""
     is_lag: bool = False
     """Whether a consumer is behind in one partition. It is false if the whole client has fallen silent."""
+    is_uncommitted: bool = False
+    """Whether the records were fetched, and only their commit is missing."""
     is_guess: bool = False
     """Whether the work may have been done unseen: the records were fetched, and the group is not known to commit them regularly."""
     busy_s: float = -math.inf

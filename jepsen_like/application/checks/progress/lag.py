@@ -140,7 +140,7 @@ def _uncommitted(seen: Observations, logs: Logs, reading: Reading, client: str) 
     is_guess = not _committed_without_faults(seen, logs, reading)
     if is_guess:
         text += " It did not commit regularly before the faults either, so only an output can show whether it processed them."
-    return Backlog(client=client, since_s=since_s, text=text, is_lag=True, is_guess=is_guess)
+    return Backlog(client=client, since_s=since_s, text=text, is_lag=True, is_uncommitted=True, is_guess=is_guess)
 
 
 def _committed_without_faults(seen: Observations, logs: Logs, reading: Reading) -> bool:

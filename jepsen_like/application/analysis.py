@@ -64,7 +64,7 @@ class _Analysis:
         ending = self._ending
         producers = check_producers(seen, self._logs)
         stalls = measure_stalls(seen)
-        evidence = evidence_of(seen, needs_faults=self._criteria.needs_faults)
+        evidence = evidence_of(seen, stalls, needs_faults=self._criteria.needs_faults)
 
         self._check_outputs()
         if ending.setup_problem is None:  # How the processes ended is then part of that problem, and not a finding.

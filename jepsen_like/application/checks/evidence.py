@@ -12,6 +12,7 @@ import attrs
 
 from jepsen_like.application.activity import has_begun
 from jepsen_like.application.checks.effects import Effects, has_outlived
+from jepsen_like.application.checks.stalls import Stall
 from jepsen_like.application.observations import FaultSpan, Observations
 from jepsen_like.application.thresholds import AFTER_RECOVERY_S
 from raftkafka.protocol.api_keys import ApiKey
@@ -25,11 +26,11 @@ class Evidence:
     doubt: str | None
 
 
-def evidence_of(seen: Observations, *, needs_faults: bool) -> Evidence:
+def evidence_of(seen: Observations, stalls: Sequence[Stall], *, needs_faults: bool) -> Evidence:
     """Finds the clients that each fault has tested."""
     effects = Effects(seen)
     hit = {fault: effects.clients_hit_by(fault) for fault in seen.faults}
-    tested = {fault: [client for client in clients if _worked_through(effects, client, fault)] for fault, clients in hit.items()}
+    tested = {fault: [client for client in clients if _worked_through(effects, stalls, client, fault)] for fault, clients in hit.items()}
     doubt = why_no_records(seen, effects.moved) or _why_instances_are_out_of_reach(seen)
     if doubt is None and needs_faults and not any(tested.values()):
         doubt = _why_no_fault_counts(seen, effects.moved, was_any_client_hit=any(hit.values()))
@@ -49,12 +50,14 @@ def why_no_records(seen: Observations, moved: Mapping[str, Sequence[float]]) -> 
     return None
 
 
-def _worked_through(effects: Effects, client: str, fault: FaultSpan) -> bool:
+def _worked_through(effects: Effects, stalls: Sequence[Stall], client: str, fault: FaultSpan) -> bool:
     if fault.instance is not None:
         # A new process may have new client ids, and another instance may have taken over the work.
         return any(effects.has_moved(other, fault.until_s, math.inf) for other in effects.moved)
     has_moved_during = effects.has_moved(client, fault.at_s, fault.until_s + AFTER_RECOVERY_S)
-    return has_moved_during and effects.moved[client][-1] > fault.until_s
+    # A client that waited for a leader throughout the fault may still be in its backoff when the cluster has recovered.
+    has_stalled = any(stall.client == client and stall.fault == fault and stall.began_s < fault.until_s for stall in stalls)
+    return (has_moved_during or has_stalled) and effects.moved[client][-1] > fault.until_s
 
 
 def _why_instances_are_out_of_reach(seen: Observations) -> str | None:

@@ -31,6 +31,7 @@ class Stall:
     without_leader_s: float
     to_notice_s: float
     has_resumed: bool = True
+    began_s: float = math.inf
 
     @property
     def other_s(self) -> float:
@@ -100,6 +101,7 @@ def stall_of(seen: Observations, wait: Wait, leaderships: Sequence[Leadership]) 
         without_leader_s=max(0.0, end_s - begin_s - with_leader_s),
         to_notice_s=to_notice_s,
         has_resumed=wait.served_s is not None,
+        began_s=begin_s,
     )
 
 

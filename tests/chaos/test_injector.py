@@ -14,7 +14,7 @@ import pytest
 
 from raftkafka.cluster.faults import queries
 from raftkafka.cluster.faults.active_fault import ACTIONS, ActiveFault, FaultRecord
-from raftkafka.cluster.faults.conditions import Conditions, both_ways
+from raftkafka.cluster.faults.conditions import Conditions
 from raftkafka.cluster.faults.injector import Injector
 from raftkafka.cluster.faults.plans import Step, parse_plan
 from raftkafka.cluster.faults.runner import PlanRunner
@@ -232,7 +232,7 @@ def test_heal_removes_a_network_fault_that_was_added_as_the_guide_says(
     monkeypatch: pytest.MonkeyPatch, section: str, tmp_path: Path
 ) -> None:
     def cut_first_link(fault: ActiveFault) -> None:
-        fault.impose("cut the first link", fault.target(), Conditions(cuts=both_ways([1], [2])))
+        fault.impose("cut the first link", fault.target(), Conditions(cuts=frozenset({(1, 2), (2, 1)})))
 
     monkeypatch.setitem(KINDS, "cut-first-link", Kind("drop the traffic between nodes 1 and 2", section=section))
     monkeypatch.setitem(ACTIONS, "cut-first-link", cut_first_link)

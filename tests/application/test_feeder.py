@@ -18,6 +18,7 @@ from jepsen_like.application.inputs.pace import BURST_S, Pace
 from jepsen_like.application.inputs.settings import Header, Input, InputRecord
 from jepsen_like.application.processes.command import Command
 from raftkafka.cluster.waiting import wait_until
+from raftkafka.testing import Cluster
 from tests.cluster.real_cluster import RealCluster
 
 pytestmark = pytest.mark.slow
@@ -199,3 +200,19 @@ def test_file_is_produced_with_headers_a_poison_record_and_a_duplicate(start_fee
     assert accepted_ids(feeder) == ["order-0", "order-1", "order-2"]
     assert sorted(message.value() for message in messages) == [b"poison value", b"value 0", b"value 0", b"value 1", b"value 2"]
     assert (messages[0].key(), messages[0].headers()) == (b"c7", [("id", b"order-0")])
+
+
+@pytest.mark.cluster
+@pytest.mark.long
+def test_input_continues_after_an_unclean_election_has_removed_its_last_records(start_feeder: StartFeeder) -> None:
+    with Cluster(nodes=3) as cluster:
+        cluster.create_topic("orders", partitions=1)
+        feeder = start_feeder(count=1, bootstrap=cluster.bootstrap, topic="orders")
+        wait_until(lambda: accepted_ids(feeder), what="the first acknowledgement")
+        with cluster.inject("unclean-election leader:orders:0 600000 ms"):
+            feeder.burst(3)
+            wait_until(lambda: len(accepted_ids(feeder)) == 4, what="the records that the election removes")
+        feeder.set_pace(20, limit=None)
+        wait_until(lambda: feeder.error or len(accepted_ids(feeder)) > 4, what="an input after the election")
+        assert feeder.error is None
+        feeder.close()

@@ -56,7 +56,7 @@ class CatchUp:
         flow = self._flow
         if flow is None:
             return
-        count = progress.unfinished_count(seen, logs) if flow.outputs is None else len(flow.awaited(seen))
+        count = progress.unfinished_count(seen, logs) if flow.outputs is None else len(flow.awaited(seen, logs))
         if self._outstanding_count is not None and count < self._outstanding_count:
             self._progress_s = time.time()
             if flow.outputs is not None:

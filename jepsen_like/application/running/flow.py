@@ -127,12 +127,17 @@ class Flow:
         """Returns those of the inputs whose expectation is not met yet."""
         return [fed for fed in inputs if not self.expectation.is_met_by(self.appearances.get(fed.id, ()))]
 
-    def awaited(self, seen: Observations) -> list[FedInput]:
-        """Returns the accepted inputs that the output still lacks, except those from before the application began to read."""
+    def awaited(self, seen: Observations, logs: Logs) -> list[FedInput]:
+        """Returns the accepted inputs that the output still lacks, as far as the application can read them.
+
+        It cannot read those from before it began, or those that an unclean election has removed.
+        """
         start_offsets = start_offsets_of(seen)
         awaited = []
         for fed in self.missing(self.accepted()):
             records = [record for record in self._input_topics.sent(fed.id) if record.send.offset is not None]
+            if records and all(logs.truncated_by(record.send) for record in records):
+                continue
             if fed.id in self.appearances or not was_skipped(seen, fed, records, start_offsets):
                 awaited.append(fed)
         return awaited

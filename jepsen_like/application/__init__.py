@@ -8,6 +8,7 @@ Read in this order:
   - `measuring` watches the application without faults, and `faults` then aims the faults with the results.
 - `observations`: what the brokers saw. `capture_reader` builds it from their capture files, and `logs` says what is stored in the end.
   `activity` tells from it when the application worked, and `pipeline` adds where each id is.
+  `open_transactions` tells for how long an ended process may have blocked the application.
 - `checks`: pure functions that state facts. `analysis` combines their results into the `verdict`.
 - `diagnosis`: guesses at causes, and never changes the verdict. `coverage` and `client_sections` word the rest of the result.
 - `findings` and `kinds`: what a check reports, and its advice. `libraries` words it for each client library and framework.

@@ -31,6 +31,7 @@ from jepsen_like.application.findings import Finding, Incident, counted, fault_d
 from jepsen_like.application.logs import Logs
 from jepsen_like.application.measuring.setup_problems import Symptom
 from jepsen_like.application.observations import Observations
+from jepsen_like.application.open_transactions import has_open_transaction
 from jepsen_like.application.pipeline import Traces
 from jepsen_like.application.thresholds import SETTLE_S
 from jepsen_like.application.verdict import Criteria, Ending, Result, Verdict
@@ -198,7 +199,8 @@ class _Analysis:
             return
         # An application that makes its own records always has some lag, because its input never ends.
         is_unfinished = bool(self._seen.inputs) and progress.unfinished_count(self._seen, self._logs) > 0
-        if is_unfinished and not self._state.stuck:
+        is_blocked = has_open_transaction(self._seen, self._seen.end_s)
+        if (is_unfinished or is_blocked) and not self._state.stuck:
             text = "The --verify command failed, but the application had not finished with its input. Raise --catch-up."
             self._doubts.append(f"{text} {failure}")
         else:

@@ -48,6 +48,17 @@ def untested_texts(seen: Observations, logs: Logs, tested: _Tested, traces: Trac
         yield from _missing_faults(seen, logs)
 
 
+def shortcut_texts(*, has_removed_members: bool, is_like_kafka: bool) -> Iterator[str]:
+    """Yields a sentence for each way in which the run has saved time. A real cluster can produce the same outcomes, but later."""
+    if has_removed_members:
+        yield (
+            "When a process had ended, the run removed its members from their groups at once. A real cluster waits for their session "
+            "timeout, so the group stalls for that long."
+        )
+    if not is_like_kafka:
+        yield "The cluster replaces a failed leader sooner than Apache Kafka does by default. --like-kafka uses Apache Kafka's timing."
+
+
 def _unchecked_outputs(traces: Traces) -> Iterator[str]:
     expectation = traces.pipeline.expectation
     reached: set[str] = set()

@@ -318,8 +318,8 @@ class Observations:
     shares: dict[str, ShareTotals] = attrs.field(factory=dict)
     sessions: dict[tuple[str, str], Session] = attrs.field(factory=dict)
     """By group and member id."""
-    transactional_ids: dict[str, tuple[int, float]] = attrs.field(factory=dict)
-    """The instance that last used each id, and when."""
+    transaction_timeouts_s: dict[str, float] = attrs.field(factory=dict)
+    """The longest `transaction.timeout.ms` of each client."""
     closed_s: dict[Connection, float] = attrs.field(factory=dict)
     """When connections were closed. Those of a killed broker are missing."""
     gaps: list[str] = attrs.field(factory=list)

@@ -74,6 +74,8 @@ ENOUGH_REPLICAS = 3
 
 # Transactions
 
+TRANSACTION_ABORT_DELAY_S = 15.0
+"""A coordinator aborts a transaction within this time after its timeout. By default, it looks for such transactions every 10 s."""
 MIN_TRANSACTIONS = 10
 """Fewer transactions could alternate with the commits of an unrelated consumer by coincidence."""
 ALTERNATING_SHARE = 0.85
@@ -167,7 +169,7 @@ IDLE_S = 6.0
 REBALANCE_S = 15.0
 """The longest wait for the other members to notice that one has left."""
 TAKEOVER_S = 30.0
-"""The longest wait for a successor's commit. A longer pause would reach the transaction timeout, which aborts the zombie's work."""
+"""The longest wait for a successor's commit after its first fetch."""
 SUCCESSOR_WORK_S = 1.5
 """The least time that a successor gets for the records that it has fetched, before the zombie resumes."""
 RECURRING_EXPOSURES = 5

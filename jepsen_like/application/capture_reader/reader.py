@@ -161,13 +161,13 @@ class CaptureReader:
         return name
 
     def _note_settings(self, pending: Pending) -> None:
-        """Notes what a request reveals about its client: the API version, the transactional id, and other settings."""
+        """Notes what a request reveals about its client: the API version, the transaction timeout, and other settings."""
         request = pending.request
         versions = self._seen.versions.setdefault(request.client, {})
         versions.setdefault(request.api_key, set()).add(pending.header.api_version)
-        transactional_id = getattr(pending.body, "transactional_id", None)
-        if transactional_id:
-            self._seen.transactional_ids[transactional_id] = (request.connection.instance, request.at_s)
+        if request.api_key == ApiKey.INIT_PRODUCER_ID and pending.body.transactional_id:
+            timeouts_s = self._seen.transaction_timeouts_s
+            timeouts_s[request.client] = max(pending.body.transaction_timeout_ms / 1000, timeouts_s.get(request.client, 0.0))
         for name, value in traits_of(request.api_key, pending.body):
             self._add_trait(request.client, name, value)
 

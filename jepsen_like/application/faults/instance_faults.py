@@ -14,7 +14,7 @@ import attrs
 
 from jepsen_like.application import activity, thresholds
 from jepsen_like.application.faults.aiming import Aim, await_condition
-from jepsen_like.application.faults.sessions import expire, sessions_of
+from jepsen_like.application.faults.sessions import session_timeout_s, sessions_of
 from jepsen_like.application.faults.takeover import Takeover
 from jepsen_like.application.observations import Observations, Process
 from jepsen_like.application.processes.control import ControlError
@@ -26,8 +26,8 @@ from raftkafka.cluster.faults.targets import Target
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.faults.kinds import MOMENTS
 
-MAX_SESSION_S = 10.0
-"""A pause lasts longer than a session timeout of up to this length. The run ends a longer session early."""
+_AFTER_SESSION_S = 0.5
+"""How much longer than its session timeout a group member is paused at least."""
 _HELD_BEFORE_KILL_MS = 15_000
 """Long enough that a client does not get to react to a held request before the kill."""
 _HELD_BEFORE_PAUSE_MS = 1_000
@@ -220,16 +220,15 @@ class InstanceFaults:
         await_condition(fault, self._watch, is_over, activity.return_to_work_s(self._watch.course.measured))
 
     def _lose_partitions(self, fault: ActiveFault, process: Process) -> bool:
-        """Waits until the paused process is out of its groups, and others have done its work. Returns false if they have not."""
+        """Waits until the paused process has lost its sessions, and others have done its work. Returns false if they have not."""
         with self._watch.now() as seen:
             sessions = sessions_of(seen, process)
             takeover = Takeover(seen, process.instance, time.time())
         if not sessions:
             return True
-        timeout_s = max(session.timeout_s for session in sessions.values())
+        timeout_s = max(session_timeout_s(fault.nodes, session) for session in sessions.values())
         # Even a short pause must last long enough for the brokers to see that the instance is silent.
-        fault.cancelled.wait(timeout_s + 0.5 if timeout_s <= MAX_SESSION_S else 2 * thresholds.REQUEST_GAP_S)
-        expire(fault.nodes, sessions, [])
+        fault.cancelled.wait(max(timeout_s + _AFTER_SESSION_S, 2 * thresholds.REQUEST_GAP_S))
         if not takeover.partitions or len(self._instances.all) == 1:
             return True
         if not await_condition(fault, self._watch, takeover.has_begun, thresholds.REBALANCE_S):

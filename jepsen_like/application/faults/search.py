@@ -6,7 +6,7 @@ The faults of instances come first, and the pause is the last of them, because a
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from random import Random
 
 import attrs
@@ -21,8 +21,9 @@ from jepsen_like.application.faults.trials import Trial, step_of
 from jepsen_like.application.findings import counted, fault_during
 from jepsen_like.application.measuring.measurements import Measurements
 from jepsen_like.application.observations import End, FaultSpan, Observations, Process
+from jepsen_like.application.open_transactions import blocked_until_s
 from jepsen_like.application.running.flow import Flow
-from jepsen_like.application.running.watch import ApplicationEnded, Watch
+from jepsen_like.application.running.watch import Activity, ApplicationEnded, Watch
 from jepsen_like.application.settings import Application
 from jepsen_like.application.verdict import Ending
 from jepsen_like.chaos.run import Options
@@ -165,7 +166,7 @@ class Search:
             return has_worked_since(seen, self._last_fault_end_s) and not self._absent_processes(seen)
 
         doing = f"waiting until the application works again, before {purpose}"
-        if self._watch.wait_for(is_working, timeout_s=limit_s, doing=doing):
+        if self._await_unblocked(is_working, limit_s=limit_s, doing=doing):
             return
         with self._watch.now() as seen:
             if self._flow is not None and self._flow.pacer.has_run_out:
@@ -173,6 +174,16 @@ class Search:
             if not has_worked_since(seen, self._last_fault_end_s):
                 raise _NotWorking(f"the application did no work for {limit_s:.0f} s after {seen.when(self._last_fault_end_s)}")
             self._given_up.update(self._absent_processes(seen))
+
+    def _await_unblocked(self, condition: Callable[[Observations], bool], *, limit_s: float, doing: Activity) -> bool:
+        """Waits for a condition. The limit counts only from the end of any transaction that an ended process has left open."""
+        left_s = limit_s
+        while left_s > 0:
+            if self._watch.wait_for(condition, timeout_s=left_s, doing=doing):
+                return True
+            with self._watch.now() as seen:
+                left_s = blocked_until_s(seen, time.time()) + limit_s - time.time()
+        return False
 
     def _absent_processes(self, seen: Observations) -> list[Process]:
         """Returns the latest process of each instance that is down, still starting, or not back at work after a pause."""

@@ -1,7 +1,7 @@
-"""Ends the group sessions and the transactions of a process that is dead or paused, as their timeouts would.
+"""Removes the group members of a process that has ended. This is the only request that the run sends on the application's behalf.
 
-Those timeouts are 45 s and 60 s by default, and the group does no work until they expire. So the run sends the requests with which an
-administrator removes a member and fences a producer.
+Their sessions would last another 45 s by default, in which the group does no work. A real cluster produces the same outcome if the process
+stays down for that long. The shortcut is not valid for a paused process, which can measure how long it was paused.
 """
 
 from __future__ import annotations
@@ -10,17 +10,20 @@ import contextlib
 
 from jepsen_like.application.observations import Observations, Process, Session
 from jepsen_like.application.running.watch import Watch
-from raftkafka.client.cluster import TRANSACTION_COORDINATOR, ClusterClient
+from raftkafka.client.cluster import ClusterClient
 from raftkafka.cluster.faults.queries import with_admin_client
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.nodes import Nodes
 from raftkafka.protocol.api_keys import ApiKey
-from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest
 from raftkafka.protocol.messages.leave_group import LeaveGroupRequest, MemberIdentity
 from raftkafka.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 
 _LEAVE_EPOCH = -1
-_TRANSACTION_TIMEOUT_MS = 10_000
+_BROKER_TIMEOUT_KEYS: dict[int, str] = {
+    ApiKey.CONSUMER_GROUP_HEARTBEAT: "group.consumer.session.timeout.ms",
+    ApiKey.SHARE_GROUP_HEARTBEAT: "group.share.session.timeout.ms",
+}
+_DEFAULT_BROKER_TIMEOUT_MS = 45_000
 
 
 def sessions_of(seen: Observations, process: Process) -> dict[tuple[str, str], Session]:
@@ -29,24 +32,15 @@ def sessions_of(seen: Observations, process: Process) -> dict[tuple[str, str], S
     return {key: session for key, session in of_instance.items() if session.at_s >= process.at_s}
 
 
-def release_sessions(cluster: Nodes, watch: Watch, process: Process) -> None:
-    """Frees the partitions and the transactions of a process that has ended. A static member keeps its place for its successor."""
+def remove_members(cluster: Nodes, watch: Watch, process: Process) -> None:
+    """Frees the partitions of a process that has ended. A static member keeps its place for its successor.
+
+    If a coordinator is unavailable, the session timeout still removes the member.
+    """
     with watch.now() as seen:
         sessions = {key: session for key, session in sessions_of(seen, process).items() if not session.is_static}
-        transactional_ids = []
-        for transactional_id, (instance, used_s) in seen.transactional_ids.items():
-            if instance == process.instance and used_s >= process.at_s:
-                transactional_ids.append(transactional_id)
-    expire(cluster, sessions, transactional_ids)
-
-
-def expire(cluster: Nodes, sessions: dict[tuple[str, str], Session], transactional_ids: list[str]) -> None:
-    """Aborts the open transactions and removes the members. If a coordinator is unavailable, the timeouts still do that."""
 
     async def send(client: ClusterClient) -> None:
-        for name in transactional_ids:
-            request = InitProducerIdRequest(transactional_id=name, transaction_timeout_ms=_TRANSACTION_TIMEOUT_MS)
-            await client.send_to_coordinator(name, request, key_type=TRANSACTION_COORDINATOR)
         for (group, member), session in sessions.items():
             if session.api_key == ApiKey.SHARE_GROUP_HEARTBEAT:
                 await client.send_to_coordinator(
@@ -55,6 +49,15 @@ def expire(cluster: Nodes, sessions: dict[tuple[str, str], Session], transaction
             else:
                 await client.send_to_coordinator(group, LeaveGroupRequest(group_id=group, members=[MemberIdentity(member_id=member)]))
 
-    if sessions or transactional_ids:
+    if sessions:
+        watch.course.has_removed_members = True
         with contextlib.suppress(ClusterError):
             with_admin_client(cluster.running(), send)
+
+
+def session_timeout_s(cluster: Nodes, session: Session) -> float:
+    """Returns how long a session outlasts its last heartbeat. In the consumer and the share protocol, the brokers decide that."""
+    key = _BROKER_TIMEOUT_KEYS.get(session.api_key)
+    if key is None:
+        return session.timeout_s
+    return int(cluster.layout.settings.get(key, _DEFAULT_BROKER_TIMEOUT_MS)) / 1000

@@ -41,6 +41,7 @@ def report_json(report: Report) -> str:
         "faults": [{**_fault(report, fault), "tested_clients": clients} for fault, clients in verdict.faults.items()],
         "tested": verdict.tested,
         "not_tested": verdict.untested,
+        "shortcuts": report.shortcuts,
         "lag": [attrs.asdict(lag) for lag in verdict.lags],
         "findings": [_finding(report, finding) for finding in verdict.findings],
         "clients": {section.client: _client(report, section) for section in verdict.clients},

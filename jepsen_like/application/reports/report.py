@@ -28,6 +28,7 @@ class Report:
     seed: int | None = None
     files: Sequence[str] = ()
     was_interrupted: bool = False
+    shortcuts: Sequence[str] = ()
 
     def setup_lines(self) -> list[tuple[str, str]]:
         """Returns the labelled lines that explain a problem before the first fault, apart from the end of its log."""
@@ -71,7 +72,7 @@ class Report:
         ]
 
     def coverage_lines(self) -> list[tuple[str, str]]:
-        """Returns what was tested, what was not, and the final lag of each group."""
+        """Returns what was tested, what was not, how the run saved time, and the final lag of each group."""
         verdict = self.verdict
         lags = (
             f"Group {each.group} in {each.topic}: {counted(each.uncommitted, 'record')} not committed, "
@@ -81,6 +82,7 @@ class Report:
         return [
             *(("Tested", each) for each in verdict.tested),
             *(("Not tested", each) for each in verdict.untested),
+            *(("Shortcut", each) for each in self.shortcuts),
             *(("Final lag", each) for each in lags),
         ]
 

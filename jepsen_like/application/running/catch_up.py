@@ -11,6 +11,7 @@ from jepsen_like.application.checks.losses import overdue_after_s, without_answe
 from jepsen_like.application.findings import counted
 from jepsen_like.application.logs import Logs
 from jepsen_like.application.observations import Observations
+from jepsen_like.application.open_transactions import blocked_until_s, has_open_transaction
 from jepsen_like.application.running.flow import Flow
 from jepsen_like.application.running.watch import Watch
 from jepsen_like.application.settings import Application
@@ -67,7 +68,8 @@ class CatchUp:
         """Returns when the wait ends. Unless the user has set a limit, the time counts from the latest progress."""
         if self._application.catch_up_s is not None:
             return self._began_s + self._application.catch_up_s
-        return min(self._progress_s + patience_s(seen), self._began_s + thresholds.LONGEST_CATCH_UP_S)
+        progress_s = max(self._progress_s, blocked_until_s(seen, time.time()))
+        return min(progress_s + patience_s(seen), self._began_s + thresholds.LONGEST_CATCH_UP_S)
 
     def _work_left(self, seen: Observations, logs: Logs) -> str | None:
         """Returns what the run is still waiting for."""
@@ -83,6 +85,10 @@ class CatchUp:
         advancing = [backlog for backlog in backlogs if not progress.is_stuck(seen, backlog, time.time())]
         if advancing:
             return f"{advancing[0].client}: {advancing[0].text}"
+        outputs = self._application.outputs
+        has_own_reader = self._application.verify is not None or (outputs is not None and bool(outputs.commands))
+        if has_own_reader and has_open_transaction(seen, time.time()):
+            return "an ended process has left a transaction open, which blocks read_committed consumers"
         checks_aggregate = self._flow is not None and self._application.outputs is None and self._application.verify is not None
         if checks_aggregate and not backlogs:
             return _unfinished_for_verify(seen, outstanding_count)

@@ -20,10 +20,11 @@ from pathlib import Path
 from jepsen_like.application import activity, kinds
 from jepsen_like.application.analysis import analyze
 from jepsen_like.application.capture_files import LiveCaptures, read_captures
+from jepsen_like.application.coverage import shortcut_texts
 from jepsen_like.application.faults.instance_faults import InstanceFaults
 from jepsen_like.application.faults.schedule import FaultSchedule
 from jepsen_like.application.faults.search import Search, expected_duration_s
-from jepsen_like.application.faults.sessions import release_sessions
+from jepsen_like.application.faults.sessions import remove_members
 from jepsen_like.application.inputs.feeder import Feeder
 from jepsen_like.application.inputs.settings import MAX_RECORDS
 from jepsen_like.application.kinds import Severity
@@ -104,6 +105,7 @@ def run_application(application: Application, options: Options) -> tuple[Report,
         command=options.command,
         seed=options.seed,
         was_interrupted=run.was_interrupted,
+        shortcuts=run.shortcuts(),
     )
     report = write_reports(report, run.directory)
     if verdict.setup_problem is not None and verdict.setup_problem.symptom is Symptom.NOT_STARTED:
@@ -187,6 +189,10 @@ class _Run:
         seen = read_captures(self._captures, self._listeners.instances, until_s=self._stopped_s)
         seen.logged_frameworks = frameworks_in_logs(self.directory.glob("application*.log"))
         return self._watch.completed(seen)
+
+    def shortcuts(self) -> list[str]:
+        """Returns the ways in which this run was faster than a cluster with Apache Kafka's defaults."""
+        return list(shortcut_texts(has_removed_members=self._watch.course.has_removed_members, is_like_kafka=self._options.like_kafka))
 
     @contextlib.contextmanager
     def _noting_problems(self) -> Iterator[None]:
@@ -292,7 +298,7 @@ class _Run:
             schedule.save(self.directory)
 
     def _release(self, process: Process) -> None:
-        release_sessions(self.cluster, self._watch, process)
+        remove_members(self.cluster, self._watch, process)
 
     # --- after the faults
 

@@ -38,6 +38,8 @@ class Course:
     faults: Sequence[FaultSpan] = ()
     skipped_faults: Sequence[str] = ()
     measured: Measurements = attrs.field(factory=Measurements)
+    has_removed_members: bool = False
+    """Whether the run has ended a group session before its timeout."""
 
 
 class Watch:

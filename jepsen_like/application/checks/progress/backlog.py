@@ -8,6 +8,7 @@ import attrs
 
 from jepsen_like.application import thresholds
 from jepsen_like.application.observations import Observations
+from jepsen_like.application.open_transactions import blocked_until_s
 from raftkafka.protocol.api_keys import ApiKey
 
 
@@ -47,7 +48,8 @@ def is_stuck(seen: Observations, backlog: Backlog, now_s: float) -> bool:
     if backlog.is_guess:
         limit_s = max(limit_s, thresholds.UNMEASURED_COMMIT_S)
     idle_since_s = max(backlog.since_s, backlog.busy_s, seen.healed_s, _end_of_long_join_s(seen, backlog, now_s))
-    return now_s - idle_since_s >= limit_s
+    # The search for open transactions reads all batches, so it comes last.
+    return now_s - idle_since_s >= limit_s and now_s - blocked_until_s(seen, now_s) >= limit_s
 
 
 def _end_of_long_join_s(seen: Observations, backlog: Backlog, now_s: float) -> float:

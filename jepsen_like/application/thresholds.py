@@ -157,6 +157,8 @@ DRAIN_PATIENCE_S = 20.0
 
 MIN_AIM_S = 6.0
 """The shortest wait for the request at which a fault is aimed. The measured commit and send intervals make it longer."""
+LONGEST_BATCH_S = 300.0
+"""The longest wait for an instance that is working off one batch. This is the default of `max.poll.interval.ms`."""
 COMMIT_CHANCE_S = 1.0
 COMMIT_CHANCE_FACTOR = 1.3
 """An instance that has not committed within this time plus this many commit intervals has decided not to."""

@@ -63,3 +63,11 @@ def test_instance_without_a_group_gets_its_measured_start_time() -> None:
     assert [is_at_work(run.seen, process, since_s=20, now_s=now_s) for now_s in (45, 47)] == [False, True]
     run.send(30, "a")
     assert is_at_work(run.seen, process, since_s=20, now_s=31)
+
+
+@pytest.mark.parametrize(("instance", "committed", "expected"), [(1, 2, True), (1, 9, False), (2, 2, False)])
+def test_backlog_consists_of_the_uncommitted_records_that_the_instance_has_fetched(instance: int, committed: int, expected: bool) -> None:
+    run = Run()
+    run.fetch(1, 0, 9)
+    run.commit(2, committed)
+    assert Moments(instance=instance, began_s=3, since_s=3).holds_uncommitted_records(run.seen) is expected

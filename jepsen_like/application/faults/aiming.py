@@ -14,7 +14,8 @@ Holding a request would keep an instance out of the other two moments, so they h
     handler          a random time after it has fetched a burst of input
     unacknowledged   as soon as the capture shows that it has committed an input whose output is not acknowledged
 
-Every wait is derived from how often the application was measured to commit and to produce.
+Every wait is derived from how often the application was measured to commit and to produce. A wait for the end of a batch
+continues while the instance works off a backlog.
 """
 
 from __future__ import annotations
@@ -133,12 +134,12 @@ class Aim:
 
     def _await_held(self, *api_keys: ApiKey) -> bool:
         moments = self._hold_back(api_keys, self._dropped())
-        return self._await(lambda seen: bool(moments.held_requests(seen, *api_keys)), self._timeout_s)
+        return self._await_after_backlog(moments, lambda seen: bool(moments.held_requests(seen, *api_keys)))
 
     def _await_commit(self) -> bool:
         if not self._produces:
             moments = self._hold_back(COMMIT_KEYS, {"late_ms": self._held_ms})
-            return self._await(lambda seen: bool(moments.held_requests(seen, *COMMIT_KEYS)), self._timeout_s)
+            return self._await_after_backlog(moments, lambda seen: bool(moments.held_requests(seen, *COMMIT_KEYS)))
         moments = self._hold_back([ApiKey.PRODUCE], self._dropped())
         if not self._await(lambda seen: bool(moments.held_requests(seen, ApiKey.PRODUCE)), self._timeout_s):
             return False
@@ -154,7 +155,8 @@ class Aim:
         if self._flow is not None:
             self._flow.pacer.burst()
         if not self._await(moments.has_fetched, self._timeout_s):
-            return False
+            # An instance that does not fetch while it handles a long batch is inside its handler already.
+            return self._is_working_off_backlog(moments)
         shortest_s, longest_s = _HANDLER_WINDOW_S
         window_s = min(longest_s, max(shortest_s, 2 * (self._measured.handling_s or 0.0)))
         return not self._fault.cancelled.wait(self._fault.rng.uniform(0, window_s))
@@ -178,6 +180,24 @@ class Aim:
             return any(exposure.instance == number and exposure.acknowledged_s == math.inf for exposure in exposures)
 
         return self._await(is_exposed, 2 * self._timeout_s)
+
+    def _await_after_backlog(self, moments: Moments, condition: Callable[[Observations], bool]) -> bool:
+        """Waits for a step at the end of a batch, and keeps waiting while the instance is working off that batch."""
+        deadline_s = time.monotonic() + thresholds.LONGEST_BATCH_S
+        while not self._await(condition, self._timeout_s):
+            if time.monotonic() > deadline_s or not self._is_working_off_backlog(moments):
+                return False
+        return True
+
+    def _is_working_off_backlog(self, moments: Moments) -> bool:
+        """Returns whether the instance has fetched records in hand, and has made progress during the last wait."""
+        if self._fault.cancelled.is_set() or self._instance.has_failed:
+            return False
+        recent_s = time.time() - self._timeout_s
+        has_output_grown = self._flow is not None and self._flow.last_arrival_s(sent_until_s=math.inf) > recent_s
+        with self._watch.now() as seen:
+            has_progressed = has_output_grown or moments.has_moved_records_after(seen, recent_s)
+            return has_progressed and moments.holds_uncommitted_records(seen)
 
     def _await(self, condition: Callable[[Observations], bool], timeout_s: float, *, interval_s: float = _PRECISE_POLL_S) -> bool:
         """Waits for a condition, but no longer than the instance runs."""

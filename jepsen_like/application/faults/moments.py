@@ -7,7 +7,7 @@ from itertools import pairwise
 
 import attrs
 
-from jepsen_like.application.activity import of_instance, since
+from jepsen_like.application.activity import moves_since, of_instance, since
 from jepsen_like.application.observations import Observations, Request, Send
 from raftkafka.protocol.api_keys import ApiKey
 
@@ -39,6 +39,18 @@ class Moments:
 
     def has_fetched(self, seen: Observations) -> bool:
         return bool(of_instance(seen, self.instance, since(seen.deliveries, self.since_s)))
+
+    def holds_uncommitted_records(self, seen: Observations) -> bool:
+        """Whether the instance was the last to fetch some partition, and its group has not committed those records."""
+        latest_deliveries = {delivery.partition: delivery for delivery in seen.deliveries}
+        committed = {commit.partition: commit.offset for commit in seen.commits if commit.is_accepted}
+        for delivery in of_instance(seen, self.instance, list(latest_deliveries.values())):
+            if committed.get(delivery.partition, delivery.end_offset) < delivery.end_offset:
+                return True
+        return False
+
+    def has_moved_records_after(self, seen: Observations, begin_s: float) -> bool:
+        return bool(of_instance(seen, self.instance, list(moves_since(seen, begin_s))))
 
     def has_committed_without_output(self, seen: Observations) -> bool:
         """Whether the instance has committed while one of its Produce requests was held back."""

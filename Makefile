@@ -228,7 +228,7 @@ else
 endif
 
 # In one run, the CPU-bound tests and the static checks fill the time in which the tests of real processes wait.
-test-rest: $(VENV)/.dev ## run lint, types and the slower tests, except for the sweeps
+test-rest: $(VENV)/.dev ## run lint, types and the slower tests
 	@$(MAKE) -j3 -k waiting-tests computing-tests lint types layers MARKERS='$(REST)'
 
 test-sweeps: $(VENV)/.dev ## run the further seeds and combinations of some tests

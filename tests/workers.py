@@ -22,6 +22,8 @@ from raftkafka.operating_system import usable_cpu_count
 _CPU_QUOTA = Path("/sys/fs/cgroup/cpu.max")
 _AUTOGROUP = Path("/proc/sys/kernel/sched_autogroup_enabled")
 _CORES_PER_JAVA_WORKER = 2
+_JAVA_PRIORITY = 5
+"""Five nice levels triple the share of the CPUs."""
 _worker_pids: list[int] = []
 
 
@@ -56,8 +58,22 @@ def pytest_configure(config: pytest.Config) -> None:
     """
     if hasattr(config, "workerinput") and _AUTOGROUP.exists() and _AUTOGROUP.read_text().strip() == "1":
         os.setsid()
-        with contextlib.suppress(OSError):  # Between sessions, only this nice value counts.
-            Path("/proc/self/autogroup").write_text(str(os.nice(0)))
+        _set_nice_value_of_session(os.nice(0))
+
+
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """Gives a worker the CPU share of three nodes during a test with JVMs.
+
+    Such a test starts up to three JVMs in the worker's session, and these tests run one after another, so they also decide the total time.
+    """
+    if hasattr(item.config, "workerinput") and os.getsid(0) == os.getpid():
+        _set_nice_value_of_session(os.nice(0) - (_JAVA_PRIORITY if item.get_closest_marker("java") else 0))
+
+
+def _set_nice_value_of_session(value: int) -> None:
+    """Sets the nice value that counts between sessions. That does nothing outside Linux, and a negative value needs root."""
+    with contextlib.suppress(OSError):
+        Path("/proc/self/autogroup").write_text(str(value))
 
 
 def pytest_keyboard_interrupt() -> None:

@@ -81,6 +81,30 @@ def reassign(fault: ActiveFault) -> None:
     fault.wait()
 
 
+@ACTIONS.register("offline-partition", "offline-topic")
+def take_offline(fault: ActiveFault) -> None:
+    """Moves the partitions to one broker alone, and shuts it down gracefully. No record is lost, and all other partitions fail over."""
+    if len(fault.nodes.node_ids) < 3:
+        raise ClusterError(f"{fault.spec.kind} needs three nodes, so that a controller is active while one of them is down.")
+    target = fault.target()
+    chosen = fault.rng.choice(_partitions_of(fault, target))
+    is_whole_topic = fault.spec.kind == "offline-topic"
+    partitions = [each for each in fault.view().partitions if each.topic == chosen.topic] if is_whole_topic else [chosen]
+    node_id = chosen.leader_id
+    target = _claimed(fault, attrs.evolve(target, nodes=(node_id,)), partitions)
+    ids = [each.id for each in target.partitions]
+    subject = f"topic {chosen.topic}" if is_whole_topic else str(chosen.id)
+    if len(ids) < len(partitions):
+        raise ClusterError(f"another leadership fault is active on {subject}.")
+    fault.record.resolved = (attrs.evolve(fault.spec, target=f"leader:{chosen.topic}:{chosen.partition}"),)
+    fault.announce(f"leave {subject} without a leader: move it to node {node_id} alone, and shut that node down", target)
+    _record_replicas(fault, partitions)
+    _set_replicas(fault, {partition: [node_id] for partition in ids})
+    fault.wait_until(lambda: _all_now(fault, ids, lambda now: now.replicas == (node_id,)), what=f"the reassignment of {subject}")
+    shut_down(fault, [node_id])
+    fault.wait()
+
+
 @ACTIONS.register("unclean-election")
 def unclean_election(fault: ActiveFault) -> None:
     """Elects a replica that is out of sync, which truncates the records that only the former leader had.
@@ -127,6 +151,11 @@ def unclean_election(fault: ActiveFault) -> None:
 def _with_partitions(fault: ActiveFault) -> Target:
     """Resolves the target, and claims those of its partitions that no other fault has claimed."""
     target = fault.target()
+    return _claimed(fault, target, _partitions_of(fault, target))
+
+
+def _partitions_of(fault: ActiveFault, target: Target) -> Sequence[PartitionView]:
+    """Returns the partitions through which a target was chosen, or else those that its nodes lead."""
     partitions = target.partitions or [
         each
         for each in fault.view().partitions
@@ -135,6 +164,11 @@ def _with_partitions(fault: ActiveFault) -> Target:
     ]
     if not partitions:
         raise ClusterError(f"no partition has its leader on {target.text}.")
+    return partitions
+
+
+def _claimed(fault: ActiveFault, target: Target, partitions: Sequence[PartitionView]) -> Target:
+    """Claims those of the partitions that no other fault has claimed, and returns the target with them."""
     with _CLAIMING, fault.other_records() as records:
         undos = [*(other.undo for other in fault.other_faults()), *(record.undo for record in records)]
         taken = {partition for undo in undos for partition in undo.claimed}

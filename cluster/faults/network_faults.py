@@ -231,6 +231,11 @@ def counter_file(fault: ActiveFault) -> Path:
     return fault.nodes.node(fault.nodes.node_ids[0]).directory.parent / f"requests-{fault.record.number}"
 
 
+def extra_rule_id(fault: ActiveFault, number: int) -> int:
+    """Returns the id of one of a fault's several rules. It is negative, because a single rule has the number of its fault."""
+    return -(fault.record.number * 1_000 + number)
+
+
 def _alter_responses(fault: ActiveFault, verb: str, **effect: object) -> None:
     target, requests = fault.target(), fault.spec.requests
     match = {"api_key": api_key_of(requests.api), "client_id": requests.client, "topic": requests.topic}

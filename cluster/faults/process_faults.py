@@ -7,15 +7,20 @@ import threading
 import time
 import uuid
 from collections.abc import Sequence
+from pathlib import Path
 
 from raftkafka.cluster.faults.active_fault import ACTIONS, ActiveFault
-from raftkafka.cluster.faults.conditions import Conditions
+from raftkafka.cluster.faults.conditions import Conditions, ResponseRule
+from raftkafka.cluster.faults.network_faults import counter_file, extra_rule_id
 from raftkafka.cluster.faults.targets import Target, nodes_text
 from raftkafka.cluster.layout import ClusterError, NodeLayout
 from raftkafka.faults import links
+from raftkafka.faults.parser import Fault
+from raftkafka.protocol.api_keys import PRODUCE_KEY
 from raftkafka.raft.checkpoint import CHECKPOINT_FILE
 from raftkafka.storage.directories.meta_properties import META_PROPERTIES_FILE, METADATA_DIRECTORY
 
+_WRITE_POLL_S = 0.01
 _WIPE_CHECK = threading.Lock()
 """Two wipes that start together must not each count on the other's replica."""
 
@@ -47,14 +52,54 @@ def kill(fault: ActiveFault) -> None:
 def kill_with_lag(fault: ActiveFault) -> None:
     """Followers on one machine are rarely more than a millisecond behind, so a plain kill would hardly ever truncate a record."""
     target = fault.target()
-    fault.announce(f"kill {target.text}, after {fault.amount} ms without replication", target)
+    if waits_for_write(fault.spec):
+        written = _await_write(fault, target)
+        if written is None:
+            return
+        target = written
+    else:
+        fault.announce(f"kill {target.text}, after {fault.amount} ms without replication", target)
+    lag_began_s = time.monotonic()
     fault.hold(Conditions(cuts=frozenset(links.isolation(fault.nodes.node_ids, target.nodes))))
     if not fault.wait(fault.amount / 1000):
-        fault.record.deviation = f"after only {1000 * (time.monotonic() - fault.began_monotonic_s):.0f} ms without replication"
+        fault.record.deviation = f"after only {1000 * (time.monotonic() - lag_began_s):.0f} ms without replication"
         fault.record.text = f"kill {target.text}, {fault.record.deviation}"
     crash(fault, target.nodes)
     fault.hold(Conditions(down=frozenset(target.nodes)))
     fault.wait()
+
+
+def waits_for_write(spec: Fault) -> bool:
+    """Returns whether a fault is a `kill-with-lag` that stops the replication only when a Produce request arrives."""
+    return spec.kind == "kill-with-lag" and (spec.requests.topic is not None or spec.requests.client is not None)
+
+
+def _await_write(fault: ActiveFault, target: Target) -> Target | None:
+    """Returns the first of the nodes that gets a matching Produce request, or None if the fault ends before that.
+
+    The node executes the request only when the fault holds other conditions, so its followers never get those records.
+    """
+    requests = fault.spec.requests
+    request_text = "a Produce request" + ("" if requests.topic is None else f" for topic {requests.topic}")
+    lag_text = f"{fault.amount} ms without replication"
+    fault.announce(f"wait for {request_text} on {target.text}, and kill its node after {lag_text}", target)
+    fields = {"api_key": PRODUCE_KEY, "client_id": requests.client, "topic": requests.topic, "listeners": fault.nodes.tested_listeners}
+    counter_files = {node_id: Path(f"{counter_file(fault)}-node{node_id}") for node_id in target.nodes}
+    rules = {}
+    for node_id, path in counter_files.items():
+        rule_fields = {**fields, "parks": True, "tally": str(path)}
+        rules[extra_rule_id(fault, node_id)] = ResponseRule(nodes=frozenset([node_id]), fields=rule_fields)
+    fault.hold(Conditions(rules=rules))
+    while fault.wait(_WRITE_POLL_S):
+        for node_id, path in counter_files.items():
+            if path.exists():
+                fault.record.nodes = (node_id,)
+                fault.record.text = f"kill node {node_id}, after {request_text} and {lag_text}"
+                return Target(nodes=(node_id,), text=f"node {node_id}")
+    fault.record.nodes = ()
+    fault.record.deviation = "without a crash, because no such request came"
+    fault.record.text = f"wait in vain for {request_text}"
+    return None
 
 
 @ACTIONS.register("stop")

@@ -183,6 +183,7 @@ _holding = partial(Kind, only=_SIMULATOR, amount=_RELEASE_DELAY, options=("messa
 _refusal = partial(Kind, only=_SIMULATOR, amount=_PORT, min_nodes=2, is_lasting=True, refuses_connections=True)
 _crash = partial(Kind, exit=Exit.UNCLEAN)
 _isolation = partial(Kind, min_nodes=2, needs_detection=True, isolates_node=True)
+_offline = partial(Kind, target="leader", duration_s=(3, 8), only=_REAL, exit=Exit.GRACEFUL, disrupts_clients=True)
 _on_clients = partial(Kind, only=_REAL, needs=_FILE, disrupts_clients=True)
 
 _TABLE = {
@@ -200,6 +201,7 @@ _TABLE = {
             (2, 6),
             only=_REAL,
             amount=_ms(300),
+            options=("topic", "client"),
             needs_detection=True,
             disrupts_clients=True,
         ),
@@ -258,6 +260,8 @@ _TABLE = {
             is_lasting=True,
         ),
         "reassign": _on_partitions("move a partition off its leader, and later back", duration_s=(2, 6)),
+        "offline-partition": _offline("leave a partition without a leader, while the other brokers respond"),
+        "offline-topic": _offline("leave all partitions of a topic without a leader, while the other brokers respond"),
         "unclean-election": _crash(
             "stop a follower for this long, then crash the leader and elect that follower, so that acknowledged records are lost",
             "leader",

@@ -43,6 +43,7 @@ if TYPE_CHECKING:  # imported at runtime only when a rule exists
     from raftkafka.server.injected_errors import ClientRequest, TopicKey
 
 LOST = "injected fault: the response is dropped"
+_PARKED_CHECK_INTERVAL_MS = 5
 
 
 @attrs.frozen(kw_only=True)
@@ -66,6 +67,8 @@ class FaultRule:
     """Whether the connection is closed instead of sending the response."""
     carried_out: bool = False
     """Whether the node executes the request even though the client gets an error or no response."""
+    parks: bool = False
+    """Whether the node keeps the request, and the later ones of its connection, unread until the rule is removed."""
     tally: str
     """The path of a counter file that all nodes share. Each matching request appends one byte."""
 
@@ -113,6 +116,9 @@ class FaultInjectingNode(NodeWrapper):
         self._components = node.components
         self._broken: set[Connection] = set()
         """The connections that have lost a request, and so cannot deliver a later one."""
+        self._parked: dict[Connection, list[bytes]] = {}
+        self._parked_check_ms = 0
+        """When to check whether the parked requests may continue. The removal of a rule does not wake the node."""
         self.rules: dict[int, FaultRule] = {}
         self._held: list[_HeldResponse] = []
         self._effects: list[NodeEffect] = []
@@ -120,8 +126,14 @@ class FaultInjectingNode(NodeWrapper):
     def frame_received(self, conn: Connection, frame: memoryview, now_ms: int) -> None:
         if conn in self._broken:
             return
+        if conn in self._parked:
+            self._parked[conn].append(bytes(frame))
+            return
         request, matching = self._match(conn, frame) if self.rules else (None, [])
-        if request is not None and request.is_incremental_fetch and any(rule.error is not None for rule in matching):
+        parking = [rule for rule in matching if rule.parks and rule.count_match()]
+        if parking:
+            self._parked[conn] = [bytes(frame)]
+        elif request is not None and request.is_incremental_fetch and any(rule.error is not None for rule in matching):
             conn.reserve(api_key=FETCH_KEY, now_ms=now_ms, changes=False).complete([request.session_not_found()])
             self._effects.append(Flush(conn))
         elif request is not None and (rules := [rule for rule in matching if rule.count_match()]):
@@ -195,8 +207,20 @@ class FaultInjectingNode(NodeWrapper):
         self._held = waiting
         return [*effects, *own]
 
+    def tick(self, now_ms: int) -> None:
+        self.node.tick(now_ms)
+        self._parked_check_ms = now_ms + _PARKED_CHECK_INTERVAL_MS
+        if self._parked and not any(rule.parks for rule in self.rules.values()):
+            parked, self._parked = self._parked, {}
+            for conn, frames in parked.items():
+                for frame in frames:
+                    self.frame_received(conn, memoryview(frame), now_ms)
+
     def next_deadline_ms(self) -> int:
-        return min([self.node.next_deadline_ms(), *(held.due_ms for held in self._held if held.due_ms is not None)])
+        deadlines_ms = [self.node.next_deadline_ms(), *(held.due_ms for held in self._held if held.due_ms is not None)]
+        if self._parked:
+            deadlines_ms.append(self._parked_check_ms)
+        return min(deadlines_ms)
 
     def _match(self, conn: Connection, frame: memoryview) -> tuple[ClientRequest | None, list[FaultRule]]:
         """Returns a request and the rules that match it. A malformed request matches none, and the node rejects it."""
@@ -218,6 +242,7 @@ class FaultInjectingNode(NodeWrapper):
 
     def connection_closed(self, conn: Connection, now_ms: int) -> None:
         self._broken.discard(conn)
+        self._parked.pop(conn, None)
         self.node.connection_closed(conn, now_ms)
 
 

@@ -135,6 +135,34 @@ def test_unclean_election_loses_acknowledged_records_and_restores_the_topic(kafk
     assert described.result(TIMEOUT_S)["min.insync.replicas"].value == "2"
 
 
+@pytest.mark.parametrize(("kind", "offline"), [("offline-partition", [1]), ("offline-topic", [0, 1, 2])])
+def test_partitions_have_no_leader_while_the_brokers_respond_and_lose_nothing(kafka: Kafka, kind: str, offline: list[int]) -> None:
+    cluster, topic = kafka.cluster, kafka.topic(partitions=3)
+    producer = connected_producer(kafka, topic)
+    replicas = replicas_of(kafka, topic)
+
+    def leaderless() -> list[int]:
+        partitions = producer.list_topics(topic, timeout=TIMEOUT_S).topics[topic].partitions
+        return sorted(number for number, partition in partitions.items() if partition.leader < 0)
+
+    with cluster.inject(f"{kind} leader:{topic}:1"):
+        wait_until(lambda: leaderless() == offline)
+    wait_until(lambda: not leaderless() and replicas_of(kafka, topic) == replicas)
+    assert values_of(kafka, topic) == ["first"]
+
+
+def test_crash_that_waits_for_a_write_truncates_it_however_late_it_comes(kafka: Kafka) -> None:
+    cluster, topic = kafka.cluster, kafka.topic()
+    producer = connected_producer(kafka, topic, acks=1)
+    wait_until(lambda: len({log_bytes(cluster, node_id, topic) for node_id in cluster.node_ids}) == 1)
+    leader = cluster.leader_of(topic)
+    with cluster.inject(f"kill-with-lag all 1500 ms topic={topic}"):
+        time.sleep(2)
+        produce(producer, topic, "truncated")
+        wait_until(lambda: cluster.leader_of(topic) != leader)
+    assert values_of(kafka, topic) == ["first"]
+
+
 def is_truncated_by_a_crash(kafka: Kafka) -> bool:
     cluster, topic = kafka.cluster, kafka.topic()
     producer = connected_producer(kafka, topic, acks=1)

@@ -34,7 +34,7 @@ from jepsen_like.application.running.watch import Watch
 from raftkafka.base.errors import ErrorCode
 from raftkafka.cluster.faults.active_fault import ActiveFault
 from raftkafka.cluster.faults.conditions import Conditions, ResponseRule
-from raftkafka.cluster.faults.network_faults import counter_file
+from raftkafka.cluster.faults.network_faults import counter_file, extra_rule_id
 from raftkafka.cluster.waiting import poll_until
 from raftkafka.protocol.api_keys import ApiKey
 
@@ -220,15 +220,12 @@ class Aim:
         return Moments(instance=self._instance.number, began_s=now_s, since_s=now_s)
 
     def _hold_back(self, api_keys: Sequence[ApiKey], effect: Mapping[str, object]) -> Moments:
-        """Makes every broker apply an effect to this instance's requests of the given APIs.
-
-        The rule ids are negative, so they cannot collide with those of other faults.
-        """
+        """Makes every broker apply an effect to this instance's requests of the given APIs."""
         fault = self._fault
         fields = {**effect, "listeners": [listener_of(self._instance.number)], "tally": str(counter_file(fault))}
         rules = {}
         for api_key in api_keys:
-            rule_id = -(fault.record.number * 1_000 + api_key)
+            rule_id = extra_rule_id(fault, api_key)
             rules[rule_id] = ResponseRule(nodes=frozenset(fault.nodes.node_ids), fields={"api_key": int(api_key), **fields})
         began_s = time.time()
         fault.hold(Conditions(rules=rules))

@@ -20,6 +20,7 @@ from jepsen_like.application.checks.lifecycle import check_processes
 from jepsen_like.application.checks.losses import FinalState, dropped_without_faults, find_losses, has_finished, without_answered_by_output
 from jepsen_like.application.checks.members import check_members
 from jepsen_like.application.checks.producers import check_producers, check_replicas
+from jepsen_like.application.checks.recoveries import check_recoveries, longest_recoveries_s
 from jepsen_like.application.checks.sample_doubts import late_outputs, sample_doubts
 from jepsen_like.application.checks.stalls import check_stalls, measure_stalls
 from jepsen_like.application.checks.storms import check_storms
@@ -76,6 +77,7 @@ class _Analysis:
         self._check_progress()
         self._incidents += producers.incidents
         self._incidents += check_stalls(seen, stalls, max_outage_s=self._criteria.max_outage_s)
+        self._incidents += check_recoveries(seen, ending.recoveries)
         self._check_requests()
         self._doubts += ending.unmet
 
@@ -109,6 +111,7 @@ class _Analysis:
             end_s=seen.end_s,
             measured=seen.measured,
             setup_problem=setup_problem,
+            recoveries_s=longest_recoveries_s(seen, ending.recoveries),
         )
 
     def _result(self, findings: Sequence[Finding]) -> Result:

@@ -349,6 +349,13 @@ GAVE_UP = attrs.evolve(
     "Retry after errors, and skip or park a record that can never be processed.",
 )
 OUTPUT_STOPPED = attrs.evolve(STOPPED_WORKING, cause="no-output", summary="the application's output did not resume after the faults")
+NO_RECOVERY = attrs.evolve(
+    STOPPED_WORKING,
+    cause="no-recovery",
+    summary="the application did not recover from a fault of the brokers",
+    advice="Every partition had a leader for longer than any default timeout of a client. Retry after errors, or exit so that a supervisor "
+    "restarts the process. If the application got no error, its client library may have a bug, so try the library's latest version.",
+)
 CLIENT_HANG_ADVICE = (
     "librdkafka probably never returned from send_offsets_to_transaction() after the group coordinator had failed. raftkafka's "
     "docs/reference/librdkafka.md describes this bug. The application gets no error, so neither retries nor a timeout help."
@@ -370,6 +377,7 @@ SLOW_TO_NOTICE = Kind(
     advice="A client waits for a silent broker until a timeout expires, and then backs off. Shorter timeouts find the new leader sooner.",
     remedy="notice-leader",
 )
+SLOW_RECOVERY = attrs.evolve(SLOW_TO_NOTICE, name="slow-recovery", unit="fault", summary="from which the application recovered slowly")
 OUTAGE = attrs.evolve(SLOW_TO_NOTICE, name="outage-too-long", severity=Severity.ERROR, unit="stall", summary="longer than --max-outage")
 
 # The application's processes

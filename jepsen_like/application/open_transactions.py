@@ -8,19 +8,20 @@ from __future__ import annotations
 
 import math
 
-from jepsen_like.application.activity import ClientEvent, since
-from jepsen_like.application.observations import Observations
+from jepsen_like.application.activity import ClientEvent
+from jepsen_like.application.observations import Observations, grouped
 from jepsen_like.application.thresholds import TRANSACTION_ABORT_DELAY_S
 
 
 def blocked_until_s(seen: Observations, now_s: float) -> float:
     """Returns the last time at which an ended process had an open transaction, or minus infinity. That is `now_s` while one is open."""
     until_s = -math.inf
+    markers = grouped(seen.markers, lambda marker: marker.producer_id)
     for producer_id, write in _last_transactional_writes(seen).items():
         process = seen.process_of(write.client, write.at_s)
         if process.until_s >= now_s:
             continue
-        marker_times = (marker.at_s for marker in since(seen.markers, write.at_s) if marker.producer_id == producer_id)
+        marker_times = (marker.at_s for marker in markers[producer_id] if marker.at_s > write.at_s)
         timeout_s = seen.transaction_timeouts_s.get(write.client, 0.0)
         ended_s = min(next(marker_times, now_s), write.at_s + timeout_s + TRANSACTION_ABORT_DELAY_S, now_s)
         if ended_s > process.until_s:

@@ -31,6 +31,8 @@ class Application:
     allowed: Sequence[tuple[str, str | None]] = ()
     """The names of the findings that do not fail the run, each with a client id, or with None for all clients."""
     has_own_faults: bool = False
+    has_time_limit: bool = False
+    """Whether the user has given `--time`. Otherwise the default faults take as long as they need."""
     instances: int = 1
     may_crash: bool = False
     """Whether the default faults kill, restart and pause the instances."""

@@ -56,6 +56,21 @@ MIN_STEADY_SENDS = 10
 SAME_MOMENT_S = 0.1
 """The precision with which the capture shows when a killed broker stopped serving."""
 
+# The recovery from a fault of the brokers
+
+FAILOVER_TIMEOUT_S = 120.0
+"""The limit for the cluster to elect new leaders, or to move partitions for a fault. It is never held against the application."""
+RECOVERY_LIMIT_S = 330.0
+"""An application that has not resumed all its work after this long never will. The measured intervals are added to it.
+
+It exceeds the default timeouts of the supported libraries, of which the longest are 300 s: `max.poll.interval.ms`, librdkafka's
+`message.timeout.ms`, and the periodic refresh of the metadata in most libraries.
+"""
+RESUMED_INPUT_COUNT = 12
+"""This many consecutive inputs must be processed. The run's own inputs have as many keys, so they reach every partition that is in use."""
+MIN_REGULAR_BATCHES = 2
+"""A partition with fewer batches before the first fault may get none for minutes, so no recovery waits for it."""
+
 # Which fault is the cause
 
 AFTER_RECOVERY_S = 1.0

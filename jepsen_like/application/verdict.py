@@ -9,6 +9,7 @@ import attrs
 
 from jepsen_like.application import kinds
 from jepsen_like.application.checks.progress import GroupLag
+from jepsen_like.application.checks.recoveries import Recovery
 from jepsen_like.application.client_sections import ClientSection
 from jepsen_like.application.findings import Finding
 from jepsen_like.application.kinds import Severity
@@ -66,6 +67,7 @@ class Ending:
     """What the run had to test, but could not. It cannot pass then."""
     untested: list[str] = attrs.field(factory=list)
     """What else the default faults have left out."""
+    recoveries: list[Recovery] = attrs.field(factory=list)
 
 
 @attrs.frozen(kw_only=True)
@@ -119,6 +121,8 @@ class Verdict:
     end_s: float
     measured: Measurements = attrs.field(factory=Measurements)
     setup_problem: SetupProblem | None = None
+    recoveries_s: Mapping[FaultSpan, float] = attrs.field(factory=dict)
+    """The longest time that the application needed to resume all its work after each fault for which the run has seen it do so."""
 
     @property
     def exit_code(self) -> int:

@@ -64,6 +64,17 @@ class Nemesis(threading.Thread):
         records = [fault.record for fault in self._injector.faults if fault.record.text]
         return "; ".join(record.text if record.ended_s is None else f"recovering from {record.kind}" for record in records)
 
+    @property
+    def faults(self) -> list[ActiveFault]:
+        """The faults that are not over."""
+        return self._injector.faults
+
+    @property
+    def absent_nodes(self) -> frozenset[int]:
+        """The nodes that a fault keeps down or paused."""
+        conditions = self._injector.conditions
+        return conditions.down | conditions.paused
+
     def run(self) -> None:
         self.execute(self._plan)
 

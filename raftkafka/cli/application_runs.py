@@ -28,7 +28,8 @@ def run_application_tests(context: click.Context, options: Options, command_line
     from raftkafka.base.printable import printable
 
     application, count = application_of(context), context.params["seeds"]
-    if "time_s" not in given_options(context) and not options.script:
+    application = attrs.evolve(application, has_time_limit="time_s" in given_options(context))
+    if not application.has_time_limit and not options.script:
         options = attrs.evolve(options, time_s=LIKE_KAFKA_TIME_S if options.like_kafka else DEFAULT_TIME_S)
     rows: list[tuple[int, str, str, str]] = []
     for seed in range(options.seed, options.seed + count):

@@ -42,7 +42,8 @@ def _positive_seconds(_context: click.Context, _parameter: click.Parameter, seco
     "time_s",
     type=click.FloatRange(min=1),
     metavar="SECONDS",
-    help="The duration in seconds. Default: 120, 30 with --run, or the length of --plan.",
+    help="The duration in seconds. Default: 120, or the length of --plan. With --run, it limits the leadership faults, which otherwise "
+    "take as long as they need, and --faults last for 30.",
 )
 @click.option(
     "--faults",

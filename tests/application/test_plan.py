@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from itertools import islice
 from pathlib import Path
 
 import attrs
@@ -10,8 +9,11 @@ import pytest
 
 from jepsen_like.application.faults.broker_plan import BrokerPlan
 from jepsen_like.application.faults.instance_plan import InstancePlan, outage_s_of
+from jepsen_like.application.faults.leadership_plan import LeadershipPlan
+from jepsen_like.application.faults.search import has_landed
+from jepsen_like.application.faults.trials import Duration
 from jepsen_like.application.measuring.measurements import Measurements
-from jepsen_like.application.observations import Broker, FaultSpan, Partition
+from jepsen_like.application.observations import FaultSpan, Partition
 from jepsen_like.chaos.nemesis import save_plan
 from raftkafka.cluster.faults.active_fault import FaultRecord
 from raftkafka.cluster.faults.plans import parse_plan
@@ -48,25 +50,49 @@ def test_first_faults_hit_the_leader_of_a_weak_producer_on_every_seed() -> None:
         trials = BrokerPlan(run.seen, seed=seed).first_trials()
         slow, rejected, _, dropped, crash = faults_of(trials)
         assert (slow.kind, rejected.requests.error, rejected.requests.client) == ("delay-responses", "NOT_ENOUGH_REPLICAS", "app")
-        assert (dropped.kind, crash.kind, crash.target) == ("drop-response", "kill-with-lag", "leader:orders:0")
+        assert (dropped.kind, str(crash)) == ("drop-response", "kill-with-lag all 1500 ms client=app topic=orders")
         assert all(trial.is_essential for trial in trials)
 
 
-@pytest.mark.parametrize(
-    ("acks", "kept_records", "other_leader", "targets"),
-    [(1, 1, 3, ["leader:invoices:0"]), (1, 0, 3, []), (1, 1, 1, []), (-1, 1, 3, [])],
-    ids=["nothing lost", "a record lost", "no other leader", "acks=all"],
-)
-def test_another_leader_of_a_weak_producer_is_crashed_until_it_loses_a_record(acks, kept_records, other_leader, targets) -> None:
+@pytest.mark.parametrize(("kept_records", "expected"), [(1, True), (2, False)])
+def test_crash_under_a_weak_producer_has_landed_only_if_it_took_a_record(kept_records: int, expected: bool) -> None:
     run = Run()
-    run.seen.faults[:] = [attrs.evolve(run.fault, kind="kill-with-lag")]
-    run.seen.leaderships.insert(0, attrs.evolve(run.leader, partition=INVOICES, broker=Broker(other_leader)))
-    run.send(9, "a", acks=acks)
-    run.send(9.5, "b", acks=acks, partition=INVOICES)
-    run.elect(11, 2, keeps=kept_records)
-    run.elect(14, 1, lost_s=14)
-    trial = BrokerPlan(run.seen, seed=1).crash_of_another_leader()
-    assert [fault.target for fault in faults_of([trial] if trial else [])] == targets
+    run.seen.measured = Measurements(send_interval_s=0.3)
+    run.send(9, "a", acks=1)
+    run.send(10.5, "b", acks=1)
+    run.elect(12, 2, keeps=kept_records)
+    crash = BrokerPlan(run.seen, seed=1).first_trials()[-1]
+    assert has_landed(run.seen, crash, [run.fault]) is expected
+
+
+def copying() -> Run:
+    run = consumer()
+    run.seen.leaderships.insert(0, attrs.evolve(run.leader, partition=INVOICES))
+    run.send(4, "a", partition=INVOICES)
+    return run
+
+
+@pytest.mark.parametrize(
+    ("seed", "last_faults"),
+    [
+        (1, ["offline-partition leader:orders:0", "offline-topic leader:invoices"]),
+        (2, ["offline-partition leader:invoices:0", "offline-topic leader:orders"]),
+    ],
+)
+def test_round_has_every_leadership_fault_and_awaits_the_recovery_from_each(seed: int, last_faults: list[str]) -> None:
+    trials = LeadershipPlan(copying().seen, seed=seed, may_crash=True).trials()
+    faults = faults_of(trials)
+    assert {fault.kind for fault in faults[:-2]} == {"flap-leader", "rolling-restart", "reassign", "kill", "pause", "isolate"}
+    assert [str(fault) for fault in faults[-2:]] == last_faults
+    assert all(trial.awaits_recovery for trial in trials)
+    assert [trial.steps[0].fault.kind for trial in trials if trial.duration is Duration.UNTIL_RECOVERED] == ["kill", "pause"]
+    assert [step.fault.kind for step in trials[-1].meanwhile] == ["kill-instance"]
+
+
+def test_round_without_crashes_restarts_no_instance_and_says_so() -> None:
+    plan = LeadershipPlan(copying().seen, seed=1, may_crash=False)
+    assert not any(trial.meanwhile for trial in plan.trials())
+    assert any("restart of the application" in text for text in plan.untested())
 
 
 def test_producer_that_was_silent_without_faults_needs_no_fault_to_land() -> None:
@@ -86,7 +112,7 @@ def test_faults_of_requests_last_until_a_rare_producer_sends() -> None:
 
 def test_coordinators_are_crashed_only_if_the_application_uses_them() -> None:
     def targets(run: Run) -> set[str]:
-        return {fault.target for fault in faults_of(islice(BrokerPlan(run.seen, seed=1).further_trials(), 15))}
+        return {fault.target for fault in faults_of(BrokerPlan(run.seen, seed=1).first_trials())}
 
     run = Run()
     run.send(1, "a")

@@ -83,6 +83,18 @@ def test_corrected_service_passes(tmp_path: Path) -> None:
     assert list(clients) == ["billing", "checkout"], "the client of --verify is not part of the application"
     assert clients["checkout"]["totals"]["retries recognized by the broker"] > 0
     assert max(each["without_leader_s"] for each in clients["checkout"]["stalls"]) > 0
+    report = report_of(tmp_path)
+    assert all(fault["recovery_s"] is not None for fault in report["faults"] if fault["kind"].startswith("kill"))
+    assert any("a topic without leaders" in text for text in report["not_tested"]), "--time has ended the round early"
+
+
+@pytest.mark.cluster
+@pytest.mark.sweep
+def test_corrected_service_passes_the_whole_round_of_leadership_faults(tmp_path: Path) -> None:
+    done = chaos(tmp_path, "--run", example("service_fixed.py"), "--verify", example("verify.py"))
+    assert done.returncode == 0, done.stdout + done.stderr
+    recovered = {fault["kind"] for fault in report_of(tmp_path)["faults"] if fault["recovery_s"] is not None}
+    assert recovered >= {"flap-leader", "rolling-restart", "reassign", "kill", "pause", "isolate", "offline-partition", "offline-topic"}
 
 
 @pytest.mark.cluster

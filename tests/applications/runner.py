@@ -88,6 +88,8 @@ class Suite(Generic[S]):
     """Builds a service, unless its build is up to date. Raises `MissingToolchain`."""
     environment: Callable[[S, str], Mapping[str, str]]
     """Returns the environment in which the commands of a service's `chaos.toml` run one of the `VARIANTS`."""
+    options: Sequence[str] = ()
+    """Further options for every run."""
 
     def run_chaos(self, service: S, variant: str, seed: int, output: Path) -> Outcome:
         # The folder is new, so that the report of an earlier run cannot be taken for this run's.
@@ -98,7 +100,7 @@ class Suite(Generic[S]):
         log = folder / "chaos.log"
         started_s = time.monotonic()
         with log.open("wb") as stream:
-            subprocess.run(command, cwd=ROOT, env=self.environment(service, variant), stdout=stream, stderr=stream)
+            subprocess.run([*command, *self.options], cwd=ROOT, env=self.environment(service, variant), stdout=stream, stderr=stream)
         path = next(folder.rglob("report.json"), None)
         report = json.loads(path.read_text()) if path else {"result": "no report", "findings": []}
         errors = [finding for finding in report["findings"] if finding["severity"] == "error" and not finding["allowed"]]

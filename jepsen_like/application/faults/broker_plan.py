@@ -1,8 +1,8 @@
 """The default faults of the brokers, aimed at the partitions, groups and transactions that the application uses.
 
 Random faults rarely expose a weak producer: followers on one machine are hardly ever behind, and a request is hardly ever in flight. So
-every run rejects requests, drops responses, aborts transactions, and crashes a leader whose followers lag, and each coordinator. It
-repeats the drop and the crashes between the seed's other faults.
+every run rejects requests, drops responses, aborts transactions, and crashes a leader whose followers lag, and each coordinator. A
+crashed broker stays down until the application works without it. `leadership_plan` has the faults that follow these.
 """
 
 from __future__ import annotations
@@ -10,25 +10,23 @@ from __future__ import annotations
 import itertools
 import re
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from random import Random
 
 import attrs
 
 from jepsen_like.application.activity import since
-from jepsen_like.application.faults.trials import MAX_ATTEMPTS, Trial, step_of, usage_of
-from jepsen_like.application.logs import Logs
+from jepsen_like.application.faults.trials import MAX_ATTEMPTS, Duration, Trial, step_of, usage_of
 from jepsen_like.application.observations import Observations, Partition, Send, grouped
 from raftkafka.cluster.faults.plans import Step
 
 SESSION_TIMEOUT_MS = 2_500
 """The brokers' session timeout. It lets a leader that has lost its followers acknowledge records for longer than `LAG_MS`."""
 LAG_MS = 1_500
-"""Long enough to catch a producer that sends one batch per second, such as Apache Kafka's console producer."""
+"""How long a leader keeps running without its followers. It begins with a Produce request, which the leader must acknowledge."""
 BRIEF_S = 1.5
 """How long a fault lasts that only needs to hit a few requests, or to make a leader move."""
 MAX_CRASHES_PER_ROUND = 3
-OTHERS_PER_ROUND = 3
 MAX_AIMED_CLIENTS = 3
 _PLAIN_CLIENT_ID = re.compile(r"[\w.:/@-]{1,200}")
 
@@ -53,50 +51,11 @@ class BrokerPlan:
         rng = Random(f"first faults {self._seed}")
         return [*self._rejections(rng), *self._aborts(rng), *self._against_producers(rng), *self._coordinator_crashes(rng)]
 
-    def crash_of_another_leader(self) -> Trial | None:
-        """Returns one more crash with lagging followers, if a producer without acks=all has not lost a record yet and has another leader.
-
-        The lag also blocks the commits and the input on that broker, so the application may have sent nothing that a crash could lose.
-        """
-        logs = Logs(self._seen)
-        if any(send.acks != -1 and not send.has_failed and logs.truncated_by(send) for send in self._seen.sends):
-            return None
-        crashed_nodes: set[int] = set()
-        for fault in self._seen.faults:
-            if fault.kind == "kill-with-lag":
-                crashed_nodes.update(fault.nodes)
-        weak_partitions = Counter(send.partition for send in self._running_sends if send.acks != -1 and send.offset is not None)
-        for partition, _ in weak_partitions.most_common():
-            leaderships = logs.leaderships[partition]
-            if leaderships and leaderships[-1].broker.node_id not in crashed_nodes:
-                step = self._crash_with_lag(_leader_of(partition), Random(f"another leader {self._seed} {partition}"))
-                return Trial(steps=[step], purpose="the crash of another leader whose followers lag", attempts=1)
-        return None
-
-    def further_trials(self) -> Iterator[Trial]:
-        """Returns the endless sequence of faults for the rest of the run. None of them is essential."""
-        rng = Random(f"further faults {self._seed}")
-        silent_s = SESSION_TIMEOUT_MS / 1000 + 1 + self._failover_s
-        durations_s = {"pause": silent_s, "isolate": silent_s, "stop": 1.0}
-        kind_names = rng.sample(list(durations_s), len(durations_s))
-        leaders = self._leaders()
-        coordinator_crashes = self._coordinator_crashes(rng)
-        against_producers = self._against_producers(rng)
-
-        def others() -> Iterator[Trial]:
-            while True:
-                for name in kind_names:
-                    step = step_of(f"{name} {rng.choice(leaders)}", rng, duration_s=durations_s[name])
-                    yield Trial(steps=[step], purpose=f"the fault {name}")
-                yield from coordinator_crashes
-
-        def rounds() -> Iterator[Trial]:
-            other_trials = others()
-            while True:
-                yield from itertools.islice(other_trials, OTHERS_PER_ROUND)
-                yield from reversed(against_producers)
-
-        return (attrs.evolve(trial, is_essential=False, attempts=1) for trial in rounds())
+    def repeated_trials(self, round_number: int) -> list[Trial]:
+        """Returns the faults that each further round of a long run repeats. None of them is essential."""
+        rng = Random(f"repeated faults {self._seed} {round_number}")
+        trials = [*self._against_producers(rng), *self._coordinator_crashes(rng)]
+        return [attrs.evolve(trial, is_essential=False, attempts=1) for trial in trials]
 
     def _rejections(self, rng: Random) -> list[Trial]:
         """Rejects single requests while the responses are slow, so that later requests are in flight and can overtake the retries."""
@@ -134,16 +93,37 @@ class BrokerPlan:
             text = f"drop-response all api=Produce {'times=3' if self._extra_s else ''}"
             step = step_of(text, rng, duration_s=BRIEF_S + self._extra_s)
             trials.append(self._producer_trial([step], "a lost Produce response"))
-        weak_partitions = self._weakly_acknowledged()[:MAX_CRASHES_PER_ROUND]
-        targets = [_leader_of(partition) for partition in weak_partitions] or [rng.choice(self._leaders())]
-        for target in targets:
-            step = self._crash_with_lag(target, rng)
-            purpose = "the crash of a leader whose followers lag"
-            trials.append(self._producer_trial([step], purpose) if weak_partitions else Trial(steps=[step], purpose=purpose))
-        return trials
+        return [*trials, *self._crashes_with_lag(rng)]
 
-    def _crash_with_lag(self, target: str, rng: Random) -> Step:
-        return step_of(f"kill-with-lag {target} {LAG_MS} ms", rng, duration_s=LAG_MS / 1000 + BRIEF_S + self._failover_s)
+    def _crashes_with_lag(self, rng: Random) -> list[Trial]:
+        """Returns a crash after a write of each producer without acks=all, or else one after a write to the busiest topic.
+
+        The lag also blocks the commits and the input on that broker, so a crash at a time of the run's choosing often finds no write.
+        """
+        purpose = "the crash of a leader whose followers lag"
+        duration_s = LAG_MS / 1000 + BRIEF_S + self._extra_s + self._failover_s
+
+        def crash(target: str, options: str = "") -> list[Step]:
+            return [step_of(f"kill-with-lag {target} {LAG_MS} ms {options}", rng, duration_s=duration_s)]
+
+        if not self._produces_regularly or not self._running_sends:
+            leaders = [leader_of(partition) for partition in used_partitions(self._seen)] or ["leader"]
+            return [Trial(steps=crash(rng.choice(leaders)), purpose=purpose, duration=Duration.UNTIL_RECOVERED)]
+        weak_sends = [send for send in self._running_sends if send.acks != -1 and send.offset is not None]
+        if not weak_sends:
+            steps = crash("all", f"topic={self._usage.written_topics[0]}")
+            return [Trial(steps=steps, purpose=purpose, duration=Duration.UNTIL_RECOVERED)]
+
+        aims = []
+        for sends in grouped(weak_sends, lambda send: send.client).values():
+            [(busiest_topic, _)] = Counter(send.partition.topic for send in sends).most_common(1)
+            [client] = self._client_options(sends)
+            aims.append(f"topic={busiest_topic} {client}")
+        trials = []
+        for options in list(dict.fromkeys(aims))[:MAX_CRASHES_PER_ROUND]:
+            trial = self._producer_trial(crash("all", options), purpose)
+            trials.append(attrs.evolve(trial, needs_loss=True, duration=Duration.UNTIL_RECOVERED, awaits_recovery=True))
+        return trials
 
     def _producer_trial(self, steps: Sequence[Step], purpose: str) -> Trial:
         attempts = MAX_ATTEMPTS if self._produces_regularly else 1
@@ -151,10 +131,12 @@ class BrokerPlan:
 
     def _coordinator_crashes(self, rng: Random) -> list[Trial]:
         trials = []
-        for name, is_used in (("group", self._usage.is_group_member), ("transaction", self._usage.has_transactions)):
+        uses_group = self._usage.is_group_member or self._usage.has_plain_commits
+        for name, is_used in (("group", uses_group), ("transaction", self._usage.has_transactions)):
             if is_used:
                 step = step_of(f"kill {name}-coordinator", rng, duration_s=BRIEF_S + self._failover_s)
-                trials.append(Trial(steps=[step], purpose=f"the crash of the {name} coordinator", attempts=2))
+                purpose = f"the crash of the {name} coordinator"
+                trials.append(Trial(steps=[step], purpose=purpose, attempts=2, duration=Duration.UNTIL_RECOVERED, needs_commits=True))
         return trials
 
     def _sends_of_running_processes(self) -> list[Send]:
@@ -175,25 +157,15 @@ class BrokerPlan:
             options.append(f"client={client_id}" if is_running and _PLAIN_CLIENT_ID.fullmatch(client_id) else "")
         return list(dict.fromkeys(options))
 
-    def _leaders(self) -> list[str]:
-        """Returns the targets for the leaders of the partitions in which the application moves records."""
-        deliveries = since(self._seen.deliveries, self._seen.measured.steady_s)
-        used = {send.partition for send in self._usage.sends} | {delivery.partition for delivery in deliveries}
-        existing = {leadership.partition for leadership in self._seen.leaderships}
-        return [_leader_of(partition) for partition in sorted(used & existing)] or ["leader"]
 
-    def _weakly_acknowledged(self) -> list[Partition]:
-        """Returns the busiest recent partition of each client that does not use acks=all, but only one partition of each leader."""
-        weak_sends = [send for send in self._running_sends if send.acks != -1 and send.offset is not None]
-        chosen_by_leader: dict[int, Partition] = {}
-        for sends in grouped(weak_sends, lambda send: send.client).values():
-            recent = since(sends, sends[-1].at_s - LAG_MS / 1000)
-            leaders = {send.partition: send.connection.broker.node_id for send in recent}
-            if chosen_by_leader.keys().isdisjoint(leaders.values()):
-                [(busiest, _)] = Counter(send.partition for send in recent).most_common(1)
-                chosen_by_leader[leaders[busiest]] = busiest
-        return sorted(chosen_by_leader.values())
+def used_partitions(seen: Observations) -> list[Partition]:
+    """Returns the partitions in which the application moves records."""
+    deliveries = since(seen.deliveries, seen.measured.steady_s)
+    used = {send.partition for send in usage_of(seen).sends} | {delivery.partition for delivery in deliveries}
+    existing = {leadership.partition for leadership in seen.leaderships}
+    return sorted(used & existing)
 
 
-def _leader_of(partition: Partition) -> str:
+def leader_of(partition: Partition) -> str:
+    """Returns the target for the leader of a partition."""
     return f"leader:{partition.topic}:{partition.number}"

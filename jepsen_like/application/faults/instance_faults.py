@@ -71,7 +71,7 @@ class InstanceFaults:
         outage = f"an outage of {'all topics' if topic is None else f'topic {topic}'}"
         with self._victim(fault, f"kill instance {{}} after {length_s:g} s of {outage}") as instance:
             aim = Aim(fault, instance, watch=self._watch, flow=self._flow, held_ms=0)
-            with _allowed_to_fail(instance):
+            with allowed_to_fail(instance):
                 has_come = aim.await_end_of_outage(topic, length_s)
                 instance.kill()
             aim.release()
@@ -170,7 +170,7 @@ class InstanceFaults:
         else:
             # To hold a request back for a whole commit interval can be a long outage too.
             is_long = (self._watch.course.measured.commit_interval_s or 0.0) > thresholds.MIN_AIM_S
-            with _allowed_to_fail(instance) if is_long else contextlib.nullcontext():
+            with allowed_to_fail(instance) if is_long else contextlib.nullcontext():
                 has_come = aim.await_moment(moment)
                 yield
         aim.release()
@@ -237,7 +237,7 @@ class InstanceFaults:
 
 
 @contextlib.contextmanager
-def _allowed_to_fail(instance: Instance) -> Iterator[None]:
+def allowed_to_fail(instance: Instance) -> Iterator[None]:
     """Excuses an exit within the block. A correct application may give up in a long outage, and rely on its supervisor."""
     instance.may_fail = True
     try:

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 import math
 import threading
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -36,6 +37,34 @@ class _Clock:
         pass
 
 
+class HeldFault:
+    """A fault that lasts until its `FaultSchedule.holding` block ends."""
+
+    def __init__(self, nemesis: Nemesis, thread: threading.Thread, *, index: int) -> None:
+        self._nemesis = nemesis
+        self._thread = thread
+        self._index = index
+        """Its place among the records of the nemesis, once it has begun."""
+
+    @property
+    def began_s(self) -> float:
+        return self._nemesis.records[self._index].began_s
+
+    @property
+    def is_in_effect(self) -> bool:
+        return any(fault.in_effect.is_set() for fault in self._nemesis.faults)
+
+    @property
+    def is_over(self) -> bool:
+        """Whether it was skipped, or has failed or ended, and its nodes have recovered."""
+        return not self._thread.is_alive()
+
+    def end(self) -> None:
+        for fault in self._nemesis.faults:
+            fault.record.due_s = fault.record.due_s or time.time()
+            fault.ending.set()
+
+
 class FaultSchedule:
     """`actions` has the faults of instances. The faults so far are kept in the watch's course."""
 
@@ -46,13 +75,22 @@ class FaultSchedule:
         self._stop = threading.Event()
         # One nemesis numbers all faults. The number names a fault's counter file, so two faults must never share it.
         self._nemesis = Nemesis(cluster=cluster, plan=(), recording=self._clock, stop=self._stop, actions=actions)
-        self._thread: threading.Thread | None = None
+        self._threads: list[threading.Thread] = []
         self._shown_count = 0
 
     @property
     def crashes(self) -> list[str]:
         """Sentences about the nodes that have exited unexpectedly."""
         return self._nemesis.crashes
+
+    @property
+    def absent_nodes(self) -> frozenset[int]:
+        """The nodes that a fault keeps down or paused."""
+        return self._nemesis.absent_nodes
+
+    def describe_active(self) -> str:
+        """Returns the progress line for the active faults."""
+        return f"active: {self._nemesis.active_fault or 'no fault'}"
 
     def follow(self, plan: Sequence[Step], *, time_s: float = 0.0, completes: bool = True) -> list[FaultSpan]:
         """Follows a plan whose times count from now for `time_s`, and to its end if it `completes`. Returns the faults that have begun.
@@ -61,18 +99,34 @@ class FaultSchedule:
         """
         until_s = time.monotonic() + time_s
         earlier_count = len(self._nemesis.records)
-        steps = [attrs.evolve(step, at_s=self._clock.elapsed_s() + step.at_s) for step in plan]
-        thread = threading.Thread(target=self._nemesis.execute, args=(steps,), name="nemesis", daemon=True)
-        thread.start()
-        self._thread = thread
+        thread = self._start(plan)
 
         def is_over() -> bool:
             is_complete = not thread.is_alive()
             self._show_progress()
             return (is_complete or not completes) and time.monotonic() >= until_s
 
-        self._watch.wait(is_over, timeout_s=math.inf, doing=lambda: f"active: {self._nemesis.active_fault or 'no fault'}")
+        self._watch.wait(is_over, timeout_s=math.inf, doing=self.describe_active)
         return self._note_faults()[earlier_count:]
+
+    @contextlib.contextmanager
+    def holding(self, step: Step) -> Iterator[HeldFault]:
+        """Injects a fault for the duration of the block, and then waits until it is over. After an exception, `heal` ends it."""
+        index = len(self._nemesis.records)
+        held = HeldFault(self._nemesis, self._start([attrs.evolve(step, duration_s=math.inf)]), index=index)
+
+        def is_over() -> bool:
+            held.end()  # The fault may begin only now.
+            return held.is_over
+
+        self._watch.on_poll.append(self._show_progress)
+        try:
+            yield held
+            self._watch.wait(is_over, timeout_s=math.inf, doing=self.describe_active)
+        finally:
+            self._watch.on_poll.remove(self._show_progress)
+        self._show_progress()
+        self._note_faults()
 
     def note(self, text: str) -> None:
         """Adds a line to the fault log."""
@@ -83,8 +137,8 @@ class FaultSchedule:
         """Ends all faults, and starts all nodes."""
         self._stop.set()
         try:
-            if self._thread is not None:
-                self._thread.join()
+            for thread in self._threads:
+                thread.join()
             self._nemesis.heal()
         finally:
             self._note_faults()
@@ -93,6 +147,13 @@ class FaultSchedule:
         """Writes the fault log and the plan that replays it."""
         write_atomically(directory / "faults.txt", "".join(f"{printable(text)}\n" for text in self._nemesis.log))
         save_plan(directory, self._nemesis.records, start_s=self._began_s)
+
+    def _start(self, plan: Sequence[Step]) -> threading.Thread:
+        steps = [attrs.evolve(step, at_s=self._clock.elapsed_s() + step.at_s) for step in plan]
+        thread = threading.Thread(target=self._nemesis.execute, args=(steps,), name="nemesis", daemon=True)
+        thread.start()
+        self._threads.append(thread)
+        return thread
 
     def _show_progress(self) -> None:
         """Prints the new lines of the fault log. Raises `ChaosError` if the injection has failed."""

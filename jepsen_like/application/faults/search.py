@@ -1,12 +1,16 @@
 """The default faults of a run. Each waits until the application works, and is repeated if the brokers did not see it land.
 
 The faults of instances come first, and the pause is the last of them, because a restart would revive a client that a fault has stopped.
+The faults of the brokers follow, and then a round of leadership faults.
 """
 
 from __future__ import annotations
 
+import contextlib
+import itertools
+import math
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from random import Random
 
 import attrs
@@ -14,20 +18,26 @@ import attrs
 from jepsen_like.application import activity, thresholds
 from jepsen_like.application.checks.effects import Effects, has_outlived
 from jepsen_like.application.checks.exposures import Exposure, was_hit_by_crash
-from jepsen_like.application.faults.broker_plan import MAX_CRASHES_PER_ROUND, BrokerPlan
+from jepsen_like.application.checks.recoveries import Recovery
+from jepsen_like.application.faults.broker_plan import BrokerPlan
+from jepsen_like.application.faults.holds import Holds
 from jepsen_like.application.faults.instance_plan import DOWN_S, InstancePlan, outage_s_of
+from jepsen_like.application.faults.leadership_plan import LeadershipPlan
+from jepsen_like.application.faults.recovery import RecoveryWait
 from jepsen_like.application.faults.schedule import FaultSchedule
-from jepsen_like.application.faults.trials import Trial, step_of
+from jepsen_like.application.faults.trials import Duration, Trial, step_of
 from jepsen_like.application.findings import counted, fault_during
+from jepsen_like.application.logs import Logs
 from jepsen_like.application.measuring.measurements import Measurements
-from jepsen_like.application.observations import End, FaultSpan, Observations, Process
-from jepsen_like.application.open_transactions import blocked_until_s
+from jepsen_like.application.observations import End, FaultSpan, Observations, Process, Send
+from jepsen_like.application.processes.instances import Instances
 from jepsen_like.application.running.flow import Flow
-from jepsen_like.application.running.watch import Activity, ApplicationEnded, Watch
+from jepsen_like.application.running.watch import ApplicationEnded, Watch
 from jepsen_like.application.settings import Application
 from jepsen_like.application.verdict import Ending
 from jepsen_like.chaos.run import Options
 from raftkafka.cluster.faults.command import failover_s
+from raftkafka.cluster.faults.plans import Step
 from raftkafka.cluster.nodes import Nodes
 
 QUIET_S = 0.6
@@ -37,15 +47,18 @@ KILL_OVERHEAD_S = 4.0
 """What a kill takes apart from the start of the instance: the wait for its moment, and the rebalance."""
 WAITS_FOR_COMMITS = 4
 """About this many of the faults wait for a commit."""
+USUAL_BROKER_FAULTS_S = 180.0
+"""What the faults of the brokers take without `--time`."""
 
 
 def expected_duration_s(application: Application, options: Options, measured: Measurements) -> float:
     """Returns an estimate of how long the faults take, over which the run spreads an input file."""
+    brokers_s = options.time_s if application.has_own_faults or application.has_time_limit else USUAL_BROKER_FAULTS_S
     if application.has_own_faults or not application.may_crash:
-        return options.time_s
+        return brokers_s
     kills_s = USUAL_KILL_COUNT * (KILL_OVERHEAD_S + measured.start_s)
     commits_s = WAITS_FOR_COMMITS * (measured.commit_interval_s or 0.0)
-    return options.time_s + kills_s + commits_s + outage_s_of(options.seed, application.outage_s)
+    return brokers_s + kills_s + commits_s + outage_s_of(options.seed, application.outage_s)
 
 
 class _NotWorking(Exception):
@@ -56,7 +69,15 @@ class Search:
     """Injects the default faults through the schedule."""
 
     def __init__(
-        self, application: Application, options: Options, cluster: Nodes, *, schedule: FaultSchedule, watch: Watch, flow: Flow | None
+        self,
+        application: Application,
+        options: Options,
+        cluster: Nodes,
+        instances: Instances,
+        *,
+        schedule: FaultSchedule,
+        watch: Watch,
+        flow: Flow | None,
     ) -> None:
         self._application = application
         self._options = options
@@ -64,6 +85,13 @@ class Search:
         self._schedule = schedule
         self._watch = watch
         self._flow = flow
+        self._recovery = RecoveryWait(watch, flow)
+        self._holds = Holds(cluster, instances, schedule=schedule, watch=watch, recovery=self._recovery)
+        self._recoveries: list[Recovery] = []
+        self._has_recovered = False
+        """Whether the application was seen to resume all its work after the last fault."""
+        self._skipped_purposes = ["any leadership fault"]
+        """The faults of the first round that have not been injected."""
         self._unmet: list[str] = []
         self._untested: list[str] = []
         self._last_fault_end_s = watch.course.measured.steady_s
@@ -90,7 +118,11 @@ class Search:
             self._unmet.append(f"The remaining faults were not injected, because {error}.")
         finally:
             ending.unmet += self._unmet
-            ending.untested += self._untested
+            if self._skipped_purposes:
+                advice = " Without --time, the run injects all of them." if self._application.has_time_limit else ""
+                self._untested.append(f"These faults of the brokers: {'; '.join(self._skipped_purposes)}.{advice}")
+            ending.untested += dict.fromkeys(self._untested)
+            ending.recoveries += self._recoveries
 
     def _test_instances(self) -> None:
         outage_s = outage_s_of(self._options.seed, self._application.outage_s)
@@ -114,21 +146,30 @@ class Search:
         for trial in first_trials:
             self._try(trial)
         self._has_tried_essentials = True
-        self._crash_other_leaders()
-        # These are planned later, so that they also reach the clients that were slow to start.
-        with self._watch.now() as seen:
-            further_trials = BrokerPlan(seen, seed=self._options.seed, failover_s=self._failover_s).further_trials()
-        while time.monotonic() < until_s:
-            self._try(next(further_trials))
+        self._test_leadership(until_s if self._application.has_time_limit else math.inf)
 
-    def _crash_other_leaders(self) -> None:
-        """Crashes the other leaders of a producer without acks=all, one after another, until it has lost a record."""
-        for _ in range(MAX_CRASHES_PER_ROUND - 1):
+    def _test_leadership(self, until_s: float) -> None:
+        """Injects one whole round, however long it takes. With `--time`, it injects rounds until that time is over instead."""
+        for round_number in itertools.count():
+            # Each round is planned late, so that it also reaches the clients that were slow to start.
             with self._watch.now() as seen:
-                trial = BrokerPlan(seen, seed=self._options.seed, failover_s=self._failover_s).crash_of_another_leader()
-            if trial is None:
+                seed = self._options.seed + round_number
+                plan = LeadershipPlan(seen, seed=seed, may_crash=self._may_crash(), failover_s=self._failover_s)
+                trials = plan.trials()
+                if round_number:
+                    trials = BrokerPlan(seen, seed=seed, failover_s=self._failover_s).repeated_trials(round_number) + trials
+                else:
+                    self._skipped_purposes = [trial.purpose for trial in trials]
+                    self._untested += plan.untested()
+            for trial in trials:
+                if time.monotonic() >= until_s or (self._flow is not None and self._flow.pacer.has_run_out):
+                    return
+                self._try(trial)
+            if not self._application.has_time_limit:
                 return
-            self._try(trial)
+
+    def _may_crash(self) -> bool:
+        return self._application.may_crash and self._are_instances_reachable
 
     # --- one trial
 
@@ -143,10 +184,14 @@ class Search:
             if attempt:
                 self._schedule.note(f"{trial.purpose} has missed, and is repeated")
             self._await_work(trial.purpose)
-            faults = self._schedule.follow([attrs.evolve(step, seed=step.seed + attempt) for step in trial.steps])
-            self._last_fault_end_s = time.time()
-            self._trials_by_fault.update(dict.fromkeys(faults, trial))
-            self._watch.sleep(QUIET_S, doing="active: no fault")
+            if trial.awaits_recovery and not self._has_recovered:
+                self._await_recovery()
+            with self._holds.excusing_exits() if trial.duration is Duration.OUTAGE else contextlib.nullcontext():
+                faults = self._inject(trial, [attrs.evolve(step, seed=step.seed + attempt) for step in trial.steps])
+                if trial.awaits_recovery and faults:
+                    self._await_recovery()
+                else:
+                    self._watch.sleep(QUIET_S, doing="active: no fault")
             with self._watch.now() as live:
                 seen = attrs.evolve(live, end_s=time.time())
                 if any(fault.instance is not None and has_outlived(seen, fault) for fault in faults):
@@ -157,6 +202,48 @@ class Search:
         if trial.is_essential:
             self._unmet.append(f"The run could not test {trial.purpose}, because the fault missed {counted(trial.attempts, 'time')}.")
 
+    def _inject(self, trial: Trial, steps: Sequence[Step]) -> Sequence[FaultSpan]:
+        """Injects one attempt, and returns the faults that have begun. Raises `_NotWorking`."""
+        earlier_count = len(self._watch.course.faults)
+        recovery = None
+        if trial.duration is Duration.OUTAGE:
+            self._holds.keep_offline(steps[0], meanwhile=trial.meanwhile)
+        elif trial.duration is Duration.UNTIL_RECOVERED and self._holds.can_spare_a_broker():
+            recovery = self._holds.keep_broker_away(steps[0], needs_commits=trial.needs_commits)
+        else:
+            self._schedule.follow(steps)
+        faults = self._watch.course.faults[earlier_count:]
+        self._last_fault_end_s = time.time()
+        self._has_recovered = False
+        # The repetition with a kill uses the durations of the steps, which suit only these trials.
+        if trial.duration is not Duration.OUTAGE:
+            self._trials_by_fault.update(dict.fromkeys(faults, trial))
+        if trial.purpose in self._skipped_purposes:
+            self._skipped_purposes.remove(trial.purpose)  # The coverage lists a fault that could not begin.
+        if trial.duration is Duration.UNTIL_RECOVERED and recovery is None:
+            self._untested.append(
+                "Whether the application works for as long as a broker is away. That needs an input that continues, and three replicas "
+                "of each topic, of which min.insync.replicas requires at most two."
+            )
+        self._note(recovery)
+        return faults
+
+    def _await_recovery(self) -> None:
+        """Waits until the application has resumed all its work on the healthy cluster. Raises `_NotWorking`."""
+        broker_faults = [fault for fault in self._watch.course.faults if fault.instance is None]
+        faults = broker_faults or self._watch.course.faults
+        if faults:
+            self._note(self._recovery.measure(fault_s=faults[-1].at_s))
+        self._has_recovered = True
+
+    def _note(self, recovery: Recovery | None) -> None:
+        """Keeps a recovery for the verdict. Raises `_NotWorking` if it has not happened."""
+        if recovery is None:
+            return
+        self._recoveries.append(recovery)
+        if not recovery.has_resumed:
+            raise _NotWorking(f"the application did not {recovery.slowest_activity} for {recovery.took_s:.0f} s")
+
     def _await_work(self, purpose: str) -> None:
         """Waits until the application has worked since the last fault. Raises `_NotWorking`."""
         measured = self._watch.course.measured
@@ -166,7 +253,7 @@ class Search:
             return has_worked_since(seen, self._last_fault_end_s) and not self._absent_processes(seen)
 
         doing = f"waiting until the application works again, before {purpose}"
-        if self._await_unblocked(is_working, limit_s=limit_s, doing=doing):
+        if self._watch.wait_unblocked(is_working, timeout_s=limit_s, doing=doing):
             return
         with self._watch.now() as seen:
             if self._flow is not None and self._flow.pacer.has_run_out:
@@ -174,16 +261,6 @@ class Search:
             if not has_worked_since(seen, self._last_fault_end_s):
                 raise _NotWorking(f"the application did no work for {limit_s:.0f} s after {seen.when(self._last_fault_end_s)}")
             self._given_up.update(self._absent_processes(seen))
-
-    def _await_unblocked(self, condition: Callable[[Observations], bool], *, limit_s: float, doing: Activity) -> bool:
-        """Waits for a condition. The limit counts only from the end of any transaction that an ended process has left open."""
-        left_s = limit_s
-        while left_s > 0:
-            if self._watch.wait_for(condition, timeout_s=left_s, doing=doing):
-                return True
-            with self._watch.now() as seen:
-                left_s = blocked_until_s(seen, time.time()) + limit_s - time.time()
-        return False
 
     def _absent_processes(self, seen: Observations) -> list[Process]:
         """Returns the latest process of each instance that is down, still starting, or not back at work after a pause."""
@@ -258,6 +335,20 @@ def has_landed(seen: Observations, trial: Trial, faults: Sequence[FaultSpan]) ->
         if fault.missed or not effects.clients_hit_by(fault):
             continue
         sends = [send for send in activity.since(seen.sends, fault.at_s) if send.at_s < fault.until_s]
-        if not trial.needs_producer or any(send.connection.broker.node_id in fault.nodes for send in sends):
+        sends = [send for send in sends if send.connection.broker.node_id in fault.nodes]
+        if trial.needs_producer and not sends:
+            continue
+        if not trial.needs_loss or _has_lost_a_record_or_could_not(seen, sends):
             return True
+    return False
+
+
+def _has_lost_a_record_or_could_not(seen: Observations, sends: Sequence[Send]) -> bool:
+    """Whether a new leader lacks one of these batches that did not need acks=all, or one of them has no other replica to fail over to."""
+    logs = Logs(seen)
+    for send in sends:
+        if send.acks != -1 and not send.has_failed and send.offset is not None:
+            has_other_replicas = any(leadership.replicas > 1 for leadership in logs.leaderships[send.partition])
+            if logs.truncated_by(send) is not None or not has_other_replicas:
+                return True
     return False

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import enum
 from collections import Counter
 from collections.abc import Sequence
 from random import Random
@@ -17,6 +18,17 @@ from raftkafka.faults.parser import parse_fault
 MAX_ATTEMPTS = 3
 
 
+class Duration(enum.Enum):
+    """What ends the fault of a trial."""
+
+    FIXED = enum.auto()
+    """The durations of its steps."""
+    UNTIL_RECOVERED = enum.auto()
+    """Its broker stays away until the application works without it. A cluster that cannot spare a broker uses the step's duration."""
+    OUTAGE = enum.auto()
+    """Its step's duration counts from when the partitions have no leader. The application may exit, and is then restarted."""
+
+
 @attrs.frozen(kw_only=True)
 class Trial:
     """A fault, or a few that belong together. The search repeats it up to `attempts` times until it lands."""
@@ -29,6 +41,15 @@ class Trial:
     attempts: int = MAX_ATTEMPTS
     needs_producer: bool = False
     """Whether it has landed only if a Produce request arrived at one of its nodes."""
+    needs_loss: bool = False
+    """Whether it has landed only if a new leader lacks a record that was sent without acks=all, provided that there is a new leader."""
+    duration: Duration = Duration.FIXED
+    meanwhile: Sequence[Step] = ()
+    """The faults that happen during an outage."""
+    awaits_recovery: bool = attrs.field(default=attrs.Factory(lambda trial: trial.duration is not Duration.FIXED, takes_self=True))
+    """Whether the application must have resumed all its work before it, and must do so again after it."""
+    needs_commits: bool = False
+    """Whether the application has recovered only when it has committed, however rarely it does that."""
 
 
 @attrs.frozen(kw_only=True)

@@ -38,7 +38,7 @@ def report_json(report: Report) -> str:
         "run": {"system": report.version, **report.facts, "repeat": report.command},
         "measured": _measured(report),
         "setup_problem": _setup_problem(report),
-        "faults": [{**_fault(report, fault), "tested_clients": clients} for fault, clients in verdict.faults.items()],
+        "faults": [_injected_fault(report, fault) for fault in verdict.faults],
         "tested": verdict.tested,
         "not_tested": verdict.untested,
         "shortcuts": report.shortcuts,
@@ -48,6 +48,15 @@ def report_json(report: Report) -> str:
         "limits": LIMITS,
     }
     return json.dumps(data, indent=2) + "\n"
+
+
+def _injected_fault(report: Report, fault: FaultSpan) -> dict[str, Any]:
+    recovery_s = report.verdict.recoveries_s.get(fault)
+    return {
+        **_fault(report, fault),
+        "tested_clients": report.verdict.faults[fault],
+        "recovery_s": None if recovery_s is None else round(recovery_s, 3),
+    }
 
 
 def _measured(report: Report) -> dict[str, float | None] | None:

@@ -65,11 +65,16 @@ class Report:
         return list(dict.fromkeys(libraries)) or _COMMON_LIBRARIES
 
     def fault_lines(self) -> list[tuple[str, str]]:
-        """Returns each fault, and marks those that no affected client has worked through."""
-        return [
-            (f"Fault {number}", self.fault_text(fault) + ("" if clients else "; not counted as tested"))
-            for number, (fault, clients) in enumerate(self.verdict.faults.items(), 1)
-        ]
+        """Returns each fault with the application's recovery time, and marks those that no affected client has worked through."""
+        lines = []
+        for number, (fault, clients) in enumerate(self.verdict.faults.items(), 1):
+            text = self.fault_text(fault)
+            if fault in self.verdict.recoveries_s:
+                text += f"; the application recovered in {self.verdict.recoveries_s[fault]:.1f} s"
+            if not clients:
+                text += "; not counted as tested"
+            lines.append((f"Fault {number}", text))
+        return lines
 
     def coverage_lines(self) -> list[tuple[str, str]]:
         """Returns what was tested, what was not, how the run saved time, and the final lag of each group."""

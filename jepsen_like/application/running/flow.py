@@ -142,6 +142,11 @@ class Flow:
                 awaited.append(fed)
         return awaited
 
+    def completed_s(self, fed: FedInput) -> float | None:
+        """Returns when an input first reached the output, or None unless its expectation is met."""
+        is_met = fed.id in self.appearances and self.expectation.is_met_by(self.appearances[fed.id])
+        return self._arrival_s(fed) if is_met else None
+
     def last_arrival_s(self, *, sent_until_s: float) -> float:
         """Returns when the latest of the inputs that were sent until a time first reached the output."""
         arrivals = [self._arrival_s(fed) for fed in self._arrived() if fed.sent_s <= sent_until_s]

@@ -276,7 +276,10 @@ class _Run:
             if application.has_own_faults:
                 schedule.follow(plan, time_s=self._options.time_s, completes=self._options.min_after_plan_s is not None)
             else:
-                Search(application, self._options, self.cluster, schedule=schedule, watch=self._watch, flow=self._flow).run(self.ending)
+                search = Search(
+                    application, self._options, self.cluster, self._instances, schedule=schedule, watch=self._watch, flow=self._flow
+                )
+                search.run(self.ending)
         finally:
             self.ending.unmet += instance_faults.control_failures
             self._heal(schedule)

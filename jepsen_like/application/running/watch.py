@@ -12,6 +12,7 @@ import attrs
 from jepsen_like.application.capture_files import LiveCaptures
 from jepsen_like.application.measuring.measurements import Measurements
 from jepsen_like.application.observations import FaultSpan, Observations
+from jepsen_like.application.open_transactions import blocked_until_s
 from jepsen_like.application.processes.instances import Instances
 from jepsen_like.chaos.reporting.progress import ProgressLine
 from raftkafka.base.printable import printable
@@ -103,6 +104,16 @@ class Watch:
                 return condition(seen)
 
         return self.wait(is_done, timeout_s=timeout_s, doing=doing)
+
+    def wait_unblocked(self, condition: Callable[[Observations], bool], *, timeout_s: float, doing: Activity) -> bool:
+        """Like `wait_for`, but the timeout counts only from the end of any transaction that an ended process has left open."""
+        left_s = timeout_s
+        while left_s > 0:
+            if self.wait_for(condition, timeout_s=left_s, doing=doing):
+                return True
+            with self.now() as seen:
+                left_s = blocked_until_s(seen, time.time()) + timeout_s - time.time()
+        return False
 
     def sleep(self, seconds: float, *, doing: Activity) -> None:
         """Lets time pass. Raises `ApplicationEnded`."""

@@ -1,0 +1,61 @@
+"""Judges how long the application needed to resume all its work after the faults of the brokers."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+import attrs
+
+from jepsen_like.application import kinds
+from jepsen_like.application.findings import Incident, fault_during
+from jepsen_like.application.observations import FaultSpan, Observations, grouped
+from jepsen_like.application.thresholds import SLOW_NOTICE_S
+from raftkafka.cluster.faults.targets import nodes_text
+
+
+@attrs.frozen(kw_only=True)
+class Recovery:
+    """One wait for the application, which began at `since_s`, when every partition had a leader again."""
+
+    fault_s: float
+    """When the fault began."""
+    absent_nodes: tuple[int, ...]
+    """The nodes that stayed down or paused during the wait."""
+    since_s: float
+    took_s: float
+    usual_s: float
+    """How much of that time the application may need without any fault, for example because it commits on a timer."""
+    has_resumed: bool
+    slowest_activity: str
+    """The part of the work that resumed last or never, such as "fetch orders-1"."""
+
+
+def longest_recoveries_s(seen: Observations, recoveries: Sequence[Recovery]) -> dict[FaultSpan, float]:
+    """Returns the longest wait for each fault after which the application has always resumed."""
+    longest = {}
+    for fault, waits in grouped(recoveries, lambda recovery: _fault_of(seen, recovery)).items():
+        if fault is not None and all(wait.has_resumed for wait in waits):
+            longest[fault] = max(wait.took_s for wait in waits)
+    return longest
+
+
+def check_recoveries(seen: Observations, recoveries: Sequence[Recovery]) -> Iterator[Incident]:
+    """Yields the recoveries that were slow, and the one that did not happen."""
+    for recovery in recoveries:
+        if not recovery.has_resumed:
+            kind = kinds.NO_RECOVERY
+            outcome = f"did not {recovery.slowest_activity} within {recovery.took_s:.0f} s"
+        elif recovery.took_s > SLOW_NOTICE_S + recovery.usual_s:
+            kind = kinds.SLOW_RECOVERY
+            outcome = f"needed {recovery.took_s:.1f} s to {recovery.slowest_activity}"
+        else:
+            continue
+        state = f"every partition had a leader without {nodes_text(recovery.absent_nodes)}"
+        if not recovery.absent_nodes:
+            state = "the cluster was healthy again"
+        example = f"At {seen.when(recovery.since_s)}, {state}. From then on, the application {outcome}."
+        yield Incident(kind=kind, client=None, fault=_fault_of(seen, recovery), example=example)
+
+
+def _fault_of(seen: Observations, recovery: Recovery) -> FaultSpan | None:
+    return fault_during(seen.faults, recovery.fault_s, recovery.fault_s)

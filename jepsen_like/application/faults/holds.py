@@ -1,0 +1,81 @@
+"""Injects the faults whose end depends on the application, and not on the clock."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Sequence
+
+from jepsen_like.application import activity, thresholds
+from jepsen_like.application.checks.recoveries import Recovery
+from jepsen_like.application.faults.instance_faults import allowed_to_fail
+from jepsen_like.application.faults.recovery import RecoveryWait, current_leaderships
+from jepsen_like.application.faults.schedule import FaultSchedule
+from jepsen_like.application.observations import Observations, grouped
+from jepsen_like.application.processes.instances import Instances
+from jepsen_like.application.running.watch import Watch
+from raftkafka.cluster.faults.plans import Step
+from raftkafka.cluster.nodes import Nodes
+
+
+class Holds:
+    """Each method returns when its fault is over."""
+
+    def __init__(self, cluster: Nodes, instances: Instances, *, schedule: FaultSchedule, watch: Watch, recovery: RecoveryWait) -> None:
+        self._cluster = cluster
+        self._instances = instances
+        self._schedule = schedule
+        self._watch = watch
+        self._recovery = recovery
+
+    def can_spare_a_broker(self) -> bool:
+        """Returns whether the cluster can serve all partitions of the application while any one broker is away."""
+        with self._watch.now() as seen:
+            used = {leadership.partition for leadership in current_leaderships(seen)}
+            leaderships = grouped(seen.leaderships, lambda leadership: leadership.partition)
+        # A fault may have removed a replica when the latest leadership began.
+        replicas = min((max(each.replicas for each in leaderships[partition]) for partition in used), default=0)
+        min_in_sync = int(self._cluster.layout.settings.get("min.insync.replicas", 1))
+        return replicas >= thresholds.ENOUGH_REPLICAS and replicas > min_in_sync
+
+    def keep_broker_away(self, step: Step, *, needs_commits: bool) -> Recovery | None:
+        """Keeps a broker down or paused until the application works without it. Returns None if that could not be measured."""
+        schedule = self._schedule
+
+        def has_failed_over(seen: Observations) -> bool:
+            absent_nodes = schedule.absent_nodes
+            return bool(absent_nodes) and all(each.broker.node_id not in absent_nodes for each in current_leaderships(seen))
+
+        with schedule.holding(step) as held:
+            # A crash that is aimed at a write first waits for the application.
+            self._watch.wait(
+                lambda: held.is_over or bool(schedule.absent_nodes),
+                timeout_s=activity.return_to_work_s(self._watch.course.measured),
+                doing=schedule.describe_active,
+            )
+            if not schedule.absent_nodes:
+                return None
+            if not self._watch.wait_for(has_failed_over, timeout_s=thresholds.FAILOVER_TIMEOUT_S, doing="waiting for new leaders"):
+                return None
+            return self._recovery.measure(fault_s=held.began_s, absent_nodes=schedule.absent_nodes, needs_commits=needs_commits)
+
+    def keep_offline(self, step: Step, *, meanwhile: Sequence[Step]) -> None:
+        """Keeps partitions without a leader for the step's duration, and until the faults of `meanwhile` are over."""
+        with self._schedule.holding(step) as held:
+            self._watch.wait(
+                lambda: held.is_over or held.is_in_effect, timeout_s=thresholds.FAILOVER_TIMEOUT_S, doing=self._schedule.describe_active
+            )
+            if held.is_over:
+                return
+            until_s = time.monotonic() + step.duration_s
+            if meanwhile:
+                self._schedule.follow(meanwhile)
+                until_s = max(until_s, time.monotonic() + thresholds.SAMPLE_S)
+            self._watch.sleep(until_s - time.monotonic(), doing=self._schedule.describe_active)
+
+    def excusing_exits(self) -> contextlib.ExitStack:
+        """Returns a context in which every instance may exit, as a correct application may while a partition has no leader."""
+        stack = contextlib.ExitStack()
+        for instance in self._instances.all:
+            stack.enter_context(allowed_to_fail(instance))
+        return stack

@@ -1,0 +1,118 @@
+"""The round of leadership faults, aimed at the leaders and the coordinators that the application uses.
+
+After each of them, the application must resume all its work before the next one begins, because a further fault often cures a client that
+is stuck.
+"""
+
+from __future__ import annotations
+
+from random import Random
+
+from jepsen_like.application.activity import since
+from jepsen_like.application.faults.broker_plan import BRIEF_S, SESSION_TIMEOUT_MS, leader_of, used_partitions
+from jepsen_like.application.faults.instance_plan import DOWN_S
+from jepsen_like.application.faults.trials import Duration, Trial, step_of, usage_of
+from jepsen_like.application.observations import Observations, Partition
+
+FLAPPING_S = 5.0
+REASSIGNED_S = 3.0
+OFFLINE_S = 5.0
+"""How long a partition has no leader at least. That outlasts the few quick retries with which some libraries give up."""
+NOT_IN_THE_ROUND = (
+    "Outdated or incomplete metadata, a broker that returns at another address, and the restart of a follower from which a consumer "
+    "fetches. The run has no such faults.",
+    "A truncated input log. That needs another run with --faults 'unclean-election leader:TOPIC'.",
+)
+
+
+class LeadershipPlan:
+    """Chooses the round from the observations so far. Odd and even seeds swap the roles of the topics and of the silent broker."""
+
+    def __init__(self, seen: Observations, *, seed: int, may_crash: bool, failover_s: float = 0.0) -> None:
+        self._usage = usage_of(seen)
+        self._rng = Random(f"leadership faults {seed}")
+        self._is_odd_seed = seed % 2 == 1
+        self._may_crash = may_crash
+        self._failover_s = failover_s
+        self._used = used_partitions(seen)
+        delivered = {delivery.partition for delivery in since(seen.deliveries, seen.measured.steady_s)}
+        input_partitions = {send.partition for send in seen.inputs}
+        busiest_topics = self._usage.written_topics[:1]
+        self._read = [partition for partition in self._used if partition in (delivered & input_partitions or delivered)]
+        self._written = [partition for partition in self._used if partition.topic in busiest_topics]
+
+    def trials(self) -> list[Trial]:
+        """Returns one round. The graceful faults come first, because a short `--time` leaves room for only a few."""
+        return [self._flapping(), self._rolling_restart(), self._reassignment(), *self._absences(), self._isolation(), *self._outages()]
+
+    def untested(self) -> list[str]:
+        """Returns what a round with this seed leaves out."""
+        texts = list(NOT_IN_THE_ROUND)
+        if self._usage.is_group_member:
+            silent = "group coordinator" if self._is_odd_seed else "partition leader"
+            texts.append(f"A silent {silent}, unless it was on the paused broker by chance. The next seed aims at one.")
+        if not self._may_crash:
+            texts.append("A restart of the application while a topic has no leader, because the run may not crash it.")
+        return texts
+
+    def _flapping(self) -> Trial:
+        step = step_of("flap-leader all 300 ms", self._rng, duration_s=FLAPPING_S)
+        return Trial(steps=[step], purpose="quick successive leader elections", attempts=1, awaits_recovery=True)
+
+    def _rolling_restart(self) -> Trial:
+        step = step_of("rolling-restart all", self._rng, duration_s=BRIEF_S)
+        return Trial(steps=[step], purpose="a graceful shutdown and restart of each broker", attempts=1, awaits_recovery=True)
+
+    def _reassignment(self) -> Trial:
+        steps = []
+        for partition in self._one_of_each(self._read, self._written):
+            steps.append(step_of(f"reassign {leader_of(partition)}", self._rng, duration_s=REASSIGNED_S))
+        steps = steps or [step_of("reassign leader", self._rng, duration_s=REASSIGNED_S)]
+        return Trial(steps=steps, purpose="a reassignment", attempts=1, awaits_recovery=True)
+
+    def _absences(self) -> list[Trial]:
+        """Returns a dead and a silent broker. The leader of a written partition and the coordinators have crashed before the round."""
+        crash = step_of(f"kill {self._any_leader(self._read)}", self._rng, duration_s=BRIEF_S + self._failover_s)
+        pauses_coordinator = self._usage.is_group_member and not self._is_odd_seed
+        target = "group-coordinator" if pauses_coordinator else self._any_leader(self._used)
+        pause = step_of(f"pause {target}", self._rng, duration_s=self._detection_s())
+        return [
+            Trial(steps=[crash], purpose="a crashed broker that stays down", attempts=1, duration=Duration.UNTIL_RECOVERED),
+            Trial(
+                steps=[pause],
+                purpose="a paused broker that stays silent",
+                attempts=1,
+                duration=Duration.UNTIL_RECOVERED,
+                needs_commits=pauses_coordinator,
+            ),
+        ]
+
+    def _isolation(self) -> Trial:
+        step = step_of(f"isolate {self._any_leader(self._used)}", self._rng, duration_s=self._detection_s())
+        return Trial(steps=[step], purpose="a broker that is isolated from the other nodes", attempts=1, awaits_recovery=True)
+
+    def _outages(self) -> list[Trial]:
+        """Returns a partition and then a topic without a leader. An instance restarts in the latter, which also causes a rebalance."""
+        first, second = (self._read, self._written) if self._is_odd_seed else (self._written, self._read)
+        if not first and not second:
+            return []
+        partition = self._rng.choice(first or second)
+        topic = self._rng.choice(second or first).topic
+        one_partition = step_of(f"offline-partition {leader_of(partition)}", self._rng, duration_s=OFFLINE_S)
+        whole_topic = step_of(f"offline-topic leader:{topic}", self._rng, duration_s=OFFLINE_S)
+        restart = [step_of("kill-instance", self._rng, duration_s=DOWN_S)] if self._may_crash else []
+        return [
+            Trial(steps=[one_partition], purpose="a partition without a leader", attempts=1, duration=Duration.OUTAGE),
+            Trial(steps=[whole_topic], purpose="a topic without leaders", attempts=1, duration=Duration.OUTAGE, meanwhile=restart),
+        ]
+
+    def _detection_s(self) -> float:
+        """Returns how long a broker must be silent until the controller has replaced it."""
+        return SESSION_TIMEOUT_MS / 1000 + 1 + self._failover_s
+
+    def _any_leader(self, partitions: list[Partition]) -> str:
+        candidates = partitions or self._used
+        return leader_of(self._rng.choice(candidates)) if candidates else "leader"
+
+    def _one_of_each(self, *choices: list[Partition]) -> list[Partition]:
+        return list(dict.fromkeys(self._rng.choice(partitions) for partitions in choices if partitions))

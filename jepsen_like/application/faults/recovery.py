@@ -1,0 +1,112 @@
+"""Waits until the application has recovered from a fault of the brokers, and measures how long that takes."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Collection
+
+import attrs
+
+from jepsen_like.application import activity, thresholds
+from jepsen_like.application.checks.recoveries import Recovery
+from jepsen_like.application.faults.instance_plan import SLOW_S
+from jepsen_like.application.faults.resumption import Activity, InputTimes, activities_since, processing_resumed_s, regular_work_of
+from jepsen_like.application.observations import Leadership, Observations, Partition
+from jepsen_like.application.running.flow import Flow
+from jepsen_like.application.running.watch import Watch
+from raftkafka.base.errors import ErrorCode
+
+_PENDING_INPUTS_S = 60.0
+"""Older inputs are not searched for a sequence, because that would read all inputs at every poll."""
+
+
+class RecoveryWait:
+    """Create it after the measurement without faults."""
+
+    def __init__(self, watch: Watch, flow: Flow | None) -> None:
+        self._watch = watch
+        self._flow = flow
+        self._judges_output = flow is not None and flow.outputs is not None and flow.outputs.guarantee.forbids_loss
+        with watch.now() as seen:
+            self._work = regular_work_of(seen)
+        if self._judges_output:
+            # The output shows more than the writes do, and a topic beside it may get records only for some inputs.
+            self._work = attrs.evolve(self._work, written_topics=frozenset())
+
+    def measure(self, *, fault_s: float, absent_nodes: Collection[int] = (), needs_commits: bool = False) -> Recovery | None:
+        """Waits until the application has resumed all its work, or until the limit. The cluster must have a leader for each partition.
+
+        Returns None if the application did not get the chance, because its input has ended or the brokers reject its writes. A group that
+        commits rarely must commit only if `needs_commits` is set, because every fault would otherwise take a whole interval.
+        """
+        since_s = time.time()
+        measured = self._watch.course.measured
+        commit_interval_s = measured.commit_interval_s or 0.0
+        work = self._work
+        if commit_interval_s > SLOW_S and not needs_commits:
+            work = attrs.evolve(work, committed=frozenset())
+            commit_interval_s = 0.0
+        usual_s = (measured.output_delay_s or 0.0) + (measured.send_interval_s or 0.0)
+        usual_s += thresholds.STUCK_COMMIT_INTERVALS * commit_interval_s
+        slowest = Activity("work", math.inf)
+
+        def is_over(seen: Observations) -> bool:
+            nonlocal slowest
+            activities = [*activities_since(seen, work, since_s), *self._processing(since_s)]
+            slowest = max(activities, key=lambda each: each.resumed_s, default=Activity("work", since_s))
+            # Each partition needs a moment to get new records.
+            has_resumed = slowest.resumed_s < math.inf and time.time() > since_s + thresholds.SAMPLE_S
+            return has_resumed or self._had_no_chance(seen, since_s)
+
+        self._watch.wait_unblocked(
+            is_over, timeout_s=thresholds.RECOVERY_LIMIT_S + usual_s, doing=lambda: f"waiting for the application to {slowest.text}"
+        )
+        has_resumed = slowest.resumed_s < math.inf
+        with self._watch.now() as seen:
+            if not has_resumed and self._had_no_chance(seen, since_s):
+                return None
+        return Recovery(
+            fault_s=fault_s,
+            absent_nodes=tuple(sorted(absent_nodes)),
+            since_s=since_s,
+            took_s=max(0.0, min(slowest.resumed_s, time.time()) - since_s),
+            usual_s=usual_s,
+            has_resumed=has_resumed,
+            slowest_activity=slowest.text,
+        )
+
+    def _processing(self, since_s: float) -> list[Activity]:
+        """Returns when the inputs were accepted again and, if they must, reached the output again."""
+        flow = self._flow
+        if flow is None:
+            return []
+        inputs = []
+        for fed in flow.feeder.ledger.all():
+            if fed.sent_s > since_s - _PENDING_INPUTS_S:
+                done_s = flow.completed_s(fed) if self._judges_output else fed.accepted_s
+                inputs.append(InputTimes(fed.sent_s, math.inf if done_s is None else done_s))
+        count = thresholds.RESUMED_INPUT_COUNT
+        if not flow.pacer.is_adjustable:  # A short file, or the user's own rate, may have few inputs to spare.
+            count = min(count, math.ceil(thresholds.SAMPLE_S * flow.pacer.records_per_s))
+        text = "write the output of all new inputs" if self._judges_output else "accept its input"
+        return [Activity(text, processing_resumed_s(inputs, since_s, count=count))]
+
+    def _had_no_chance(self, seen: Observations, since_s: float) -> bool:
+        """Returns whether the input has ended, or a topic still lacks in-sync replicas, as one does that requires all of them."""
+        flow = self._flow
+        if flow is not None and (flow.pacer.has_run_out or flow.feeder.is_done):
+            return True
+        settled_s = since_s + thresholds.SLOW_NOTICE_S
+        sends = (*activity.since(seen.sends, settled_s), *activity.since(seen.inputs, settled_s))
+        return any(send.error == ErrorCode.NOT_ENOUGH_REPLICAS for send in sends)
+
+
+def current_leaderships(seen: Observations) -> list[Leadership]:
+    """Returns the latest leadership of each partition that the application has used, and of each partition of an internal topic."""
+    used = {send.partition for send in (*seen.inputs, *seen.sends)} | {position.partition for position in seen.positions}
+    latest: dict[Partition, Leadership] = {}
+    for leadership in sorted(seen.leaderships, key=lambda leadership: leadership.epoch):
+        if leadership.partition in used or leadership.partition.topic.startswith("__"):
+            latest[leadership.partition] = leadership
+    return list(latest.values())

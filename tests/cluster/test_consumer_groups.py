@@ -194,23 +194,31 @@ def test_group_migrates_between_protocols_under_load(own_cluster: Start, readers
         readers.run_for(0.2)
         return str(admin.list_consumer_groups().result(TIMEOUT_S).valid[0].state.name) == "STABLE"
 
+    def settle() -> None:
+        """Waits until each partition's owner reads it. The sizes of the assignments alone may be those from before the last change."""
+        readers.wait_for(2, 2, 2)
+        count = readers.written + PARTITIONS  # The partitions get their records in turn.
+        while readers.written < count:
+            readers.run_for(0.05)
+        readers.read_all()
+
     settings = {"partition.assignment.strategy": strategy}
     old = [readers.start("classic", **settings) for _ in range(3)]
     readers.wait_for(2, 2, 2)
     assert kind() == "CLASSIC"
-    readers.run_for(0.5)
+    settle()
     first = readers.written  # records consumed while the classic group was still forming are not checked
     new = []
     for member in old:
         readers.stop(member)
         new.append(readers.start())
-        readers.wait_for(2, 2, 2)
+        settle()
     assert kind() == "CONSUMER"
     for member in new:
         wait_until(is_stable, what="all members are at the group epoch")  # a downgrade fences the others
         readers.stop(member)
         readers.start("classic", **settings)
-        readers.wait_for(2, 2, 2)
+        settle()
 
     def is_classic() -> bool:
         readers.run_for(0.2)

@@ -18,7 +18,7 @@ from tests.sweeps import with_sweep
 pytestmark = pytest.mark.long
 
 FIXED_SEEDS = 240
-FIXED_SEEDS_PER_TEST = 8
+FIXED_SEEDS_PER_TEST = 4
 RANDOM_SEEDS = 4
 SEARCH_SEEDS = 16
 PROFILE_COUNT = len(profiles_of("all"))
@@ -38,7 +38,7 @@ def test_fixed_seeds_pass_in_all_profiles(first_seed: int) -> None:
     check("all+mixed", "--seed", str(first_seed), count=FIXED_SEEDS_PER_TEST)
 
 
-@pytest.mark.parametrize("first_seed", with_sweep(first_seeds(SEARCH_SEEDS), sample=[1]))
+@pytest.mark.parametrize("first_seed", with_sweep(first_seeds(SEARCH_SEEDS), sample=first_seeds(SEARCH_SEEDS // 2)))
 def test_fixed_seeds_of_the_search_pass(first_seed: int) -> None:
     check("search", "--seed", str(first_seed), count=FIXED_SEEDS_PER_TEST)
 

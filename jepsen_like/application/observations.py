@@ -325,6 +325,13 @@ class Observations:
     gaps: list[str] = attrs.field(factory=list)
     """The reasons why the observations are incomplete."""
 
+    @property
+    def item_count(self) -> int:
+        """The number of observations that count towards the limit of a run."""
+        batches = len(self.sends) + len(self.inputs) + len(self.markers)
+        offsets = len(self.positions) + len(self.commits)
+        return len(self.requests) + batches + offsets
+
     def when(self, at_s: float) -> str:
         """Returns a time as the reports show it: in seconds since the start of the application."""
         return f"{at_s - self.start_s:.2f} s"

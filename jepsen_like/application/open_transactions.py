@@ -13,13 +13,13 @@ from jepsen_like.application.observations import Observations, grouped
 from jepsen_like.application.thresholds import TRANSACTION_ABORT_DELAY_S
 
 
-def blocked_until_s(seen: Observations, now_s: float) -> float:
+def blocked_until_s(seen: Observations, now_s: float, *, ended_before_s: float = math.inf) -> float:
     """Returns the last time at which an ended process had an open transaction, or minus infinity. That is `now_s` while one is open."""
     until_s = -math.inf
     markers = grouped(seen.markers, lambda marker: marker.producer_id)
     for producer_id, write in _last_transactional_writes(seen).items():
         process = seen.process_of(write.client, write.at_s)
-        if process.until_s >= now_s:
+        if process.until_s >= min(now_s, ended_before_s):
             continue
         marker_times = (marker.at_s for marker in markers[producer_id] if marker.at_s > write.at_s)
         timeout_s = seen.transaction_timeouts_s.get(write.client, 0.0)

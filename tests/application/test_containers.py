@@ -143,10 +143,9 @@ def test_instance_keeps_running_if_its_commands_fail(tmp_path: Path) -> None:
 def test_exits_during_an_outage_do_not_count_as_failures(tmp_path: Path) -> None:
     with launched(tmp_path, "--run", "exit 1") as run:
         instance = started(run)
-        instance.may_fail = True
-        wait_until(lambda: not run.instances.poll() or len(run.instances.processes) > MAX_RESTARTS + 2, what="the restarts")
-        assert (run.instances.poll(), findings(run.instances.processes[0])) == (True, [])
-        instance.may_fail = False
+        with instance.allowed_to_fail():
+            wait_until(lambda: not run.instances.poll() or len(run.instances.processes) > MAX_RESTARTS + 2, what="the restarts")
+            assert (run.instances.poll(), findings(run.instances.processes[0])) == (True, [])
         wait_until(lambda: not run.instances.poll(), what="the end")
         assert instance.failure_count == 1
 

@@ -45,3 +45,7 @@ def test_backlog_is_stuck_only_after_the_transaction_has_ended(now_s: float, exp
     run = killed_in_a_transaction()
     run.end_transaction(65, commits=False)
     assert is_stuck(run.seen, Backlog(client="app", since_s=6, text=""), now_s) is expected
+
+
+def test_process_that_ends_during_a_wait_does_not_prolong_it() -> None:
+    assert blocked_until_s(killed_in_a_transaction().seen, 40, ended_before_s=5.5) == -math.inf

@@ -10,7 +10,7 @@ from jepsen_like.application.checks.recoveries import Recovery
 from jepsen_like.application.faults.resumption import InputTimes, activities_since, processing_resumed_s, regular_work_of
 from jepsen_like.application.measuring.measurements import Measurements
 from jepsen_like.application.verdict import Ending, Result
-from tests.application.build import INVOICES, Run, working
+from tests.application.build import INVOICES, ORDERS, Run, working
 
 NEVER = math.inf
 FAILOVER_S = 12
@@ -29,7 +29,7 @@ def copying() -> Run:
 
 
 def resumed(run: Run) -> dict[str, float]:
-    return dict(activities_since(run.seen, regular_work_of(run.seen), FAILOVER_S))
+    return {each.text: each.resumed_s for each in activities_since(run.seen, regular_work_of(run.seen), FAILOVER_S)}
 
 
 def test_each_part_of_the_work_must_resume() -> None:
@@ -53,6 +53,21 @@ def test_repeated_offset_and_failed_write_are_no_progress() -> None:
 
 def test_partition_without_new_records_is_not_awaited() -> None:
     assert list(resumed(copying())) == ["write to invoices"]
+
+
+@pytest.mark.parametrize("responds", [True, False])
+def test_write_is_due_only_after_a_failed_attempt(responds: bool) -> None:
+    run = copying()
+    run.send(11, "b", partition=INVOICES, responds=responds)
+    (write,) = activities_since(run.seen, regular_work_of(run.seen), FAILOVER_S)
+    assert (write.resumed_s, write.is_due) == (NEVER, not responds)
+
+
+def test_only_the_busiest_topic_is_awaited() -> None:
+    run = Run()
+    for second in range(1, 6):
+        run.send(second, "a", partition=INVOICES if second > 2 else ORDERS)
+    assert list(resumed(run)) == ["write to invoices"]
 
 
 def test_topic_that_is_written_rarely_is_not_awaited() -> None:

@@ -57,7 +57,7 @@ class CaptureReader:
         """Adds what one entry of a broker's file shows to the observations."""
         with contextlib.suppress(DecodeError, CorruptRecord):
             self._read_entry(broker, entry)
-        if entry.at_s < self._until_s and self._count_observations() > thresholds.MAX_OBSERVATIONS:
+        if entry.at_s < self._until_s and self._seen.item_count > thresholds.MAX_OBSERVATIONS:
             self._until_s = entry.at_s
             self._seen.gaps.append(
                 f"The run passed the limit of {thresholds.MAX_OBSERVATIONS:,} requests, batches and offsets, so the rest of it was not "
@@ -68,12 +68,6 @@ class CaptureReader:
         """Returns what was read so far."""
         self._leaders.end_replaced_leaderships()
         return self._seen
-
-    def _count_observations(self) -> int:
-        seen = self._seen
-        batches = len(seen.sends) + len(seen.inputs) + len(seen.markers)
-        offsets = len(seen.positions) + len(seen.commits)
-        return len(seen.requests) + batches + offsets
 
     def _read_entry(self, broker: Broker, entry: Entry) -> None:
         connection = self._open.get((broker, entry.connection)) or Connection(broker, entry.connection)

@@ -24,7 +24,7 @@ class Recovery:
     since_s: float
     took_s: float
     usual_s: float
-    """How much of that time the application may need without any fault, for example because it commits on a timer."""
+    """How much of that time the application may need anyway, because it works on timers or was blocked by an open transaction."""
     has_resumed: bool
     slowest_activity: str
     """The part of the work that resumed last or never, such as "fetch orders-1"."""

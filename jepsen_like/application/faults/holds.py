@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-import contextlib
 import time
 from collections.abc import Sequence
 
 from jepsen_like.application import activity, thresholds
 from jepsen_like.application.checks.recoveries import Recovery
-from jepsen_like.application.faults.instance_faults import allowed_to_fail
-from jepsen_like.application.faults.recovery import RecoveryWait, current_leaderships
+from jepsen_like.application.faults.recovery import NotMeasured, RecoveryWait, current_leaderships
 from jepsen_like.application.faults.schedule import FaultSchedule
 from jepsen_like.application.observations import Observations, grouped
-from jepsen_like.application.processes.instances import Instances
 from jepsen_like.application.running.watch import Watch
 from raftkafka.cluster.faults.plans import Step
 from raftkafka.cluster.nodes import Nodes
@@ -21,26 +18,18 @@ from raftkafka.cluster.nodes import Nodes
 class Holds:
     """Each method returns when its fault is over."""
 
-    def __init__(self, cluster: Nodes, instances: Instances, *, schedule: FaultSchedule, watch: Watch, recovery: RecoveryWait) -> None:
+    def __init__(self, cluster: Nodes, *, schedule: FaultSchedule, watch: Watch, recovery: RecoveryWait) -> None:
         self._cluster = cluster
-        self._instances = instances
         self._schedule = schedule
         self._watch = watch
         self._recovery = recovery
 
-    def can_spare_a_broker(self) -> bool:
-        """Returns whether the cluster can serve all partitions of the application while any one broker is away."""
-        with self._watch.now() as seen:
-            used = {leadership.partition for leadership in current_leaderships(seen)}
-            leaderships = grouped(seen.leaderships, lambda leadership: leadership.partition)
-        # A fault may have removed a replica when the latest leadership began.
-        replicas = min((max(each.replicas for each in leaderships[partition]) for partition in used), default=0)
-        min_in_sync = int(self._cluster.layout.settings.get("min.insync.replicas", 1))
-        return replicas >= thresholds.ENOUGH_REPLICAS and replicas > min_in_sync
-
-    def keep_broker_away(self, step: Step, *, needs_commits: bool) -> Recovery | None:
-        """Keeps a broker down or paused until the application works without it. Returns None if that could not be measured."""
+    def keep_broker_away(self, step: Step, *, needs_commits: bool) -> Recovery:
+        """Keeps a broker down or paused until the application works without it. Raises `NotMeasured`."""
         schedule = self._schedule
+        if not self._can_spare_a_broker():
+            schedule.follow([step])
+            raise NotMeasured("a topic has fewer than three replicas, or needs all of them for a write")
 
         def has_failed_over(seen: Observations) -> bool:
             absent_nodes = schedule.absent_nodes
@@ -54,10 +43,15 @@ class Holds:
                 doing=schedule.describe_active,
             )
             if not schedule.absent_nodes:
-                return None
-            if not self._watch.wait_for(has_failed_over, timeout_s=thresholds.FAILOVER_TIMEOUT_S, doing="waiting for new leaders"):
-                return None
-            return self._recovery.measure(fault_s=held.began_s, absent_nodes=schedule.absent_nodes, needs_commits=needs_commits)
+                reason = "the fault did not stop a broker"
+            elif not self._watch.wait_for(has_failed_over, timeout_s=thresholds.FAILOVER_TIMEOUT_S, doing="waiting for new leaders"):
+                reason = "some partitions got no new leader"
+            else:
+                try:
+                    return self._recovery.measure(fault_s=held.began_s, absent_nodes=schedule.absent_nodes, needs_commits=needs_commits)
+                except NotMeasured as error:
+                    reason = str(error)
+        raise NotMeasured(reason)  # The block must end normally, or the fault would stay.
 
     def keep_offline(self, step: Step, *, meanwhile: Sequence[Step]) -> None:
         """Keeps partitions without a leader for the step's duration, and until the faults of `meanwhile` are over."""
@@ -73,9 +67,12 @@ class Holds:
                 until_s = max(until_s, time.monotonic() + thresholds.SAMPLE_S)
             self._watch.sleep(until_s - time.monotonic(), doing=self._schedule.describe_active)
 
-    def excusing_exits(self) -> contextlib.ExitStack:
-        """Returns a context in which every instance may exit, as a correct application may while a partition has no leader."""
-        stack = contextlib.ExitStack()
-        for instance in self._instances.all:
-            stack.enter_context(allowed_to_fail(instance))
-        return stack
+    def _can_spare_a_broker(self) -> bool:
+        """Returns whether the cluster can serve all partitions of the application while any one broker is away."""
+        with self._watch.now() as seen:
+            used = {leadership.partition for leadership in current_leaderships(seen)}
+            leaderships = grouped(seen.leaderships, lambda leadership: leadership.partition)
+        # A fault may have removed a replica when the latest leadership began.
+        replicas = min((max(each.replicas for each in leaderships[partition]) for partition in used), default=0)
+        min_in_sync = int(self._cluster.layout.settings.get("min.insync.replicas", 1))
+        return replicas >= thresholds.ENOUGH_REPLICAS and replicas > min_in_sync

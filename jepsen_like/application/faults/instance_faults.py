@@ -22,6 +22,7 @@ from jepsen_like.application.processes.instances import Instance, Instances
 from jepsen_like.application.running.flow import Flow
 from jepsen_like.application.running.watch import Watch
 from raftkafka.cluster.faults.active_fault import ActiveFault
+from raftkafka.cluster.faults.leadership_faults import take_offline
 from raftkafka.cluster.faults.targets import Target
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.faults.kinds import MOMENTS
@@ -55,6 +56,8 @@ class InstanceFaults:
             "kill-instance-in-outage": self._kill_in_outage,
             "restart-instance": self._restart,
             "pause-instance": self._pause,
+            "offline-partition": self._take_offline,
+            "offline-topic": self._take_offline,
         }
 
     # --- the actions
@@ -71,7 +74,7 @@ class InstanceFaults:
         outage = f"an outage of {'all topics' if topic is None else f'topic {topic}'}"
         with self._victim(fault, f"kill instance {{}} after {length_s:g} s of {outage}") as instance:
             aim = Aim(fault, instance, watch=self._watch, flow=self._flow, held_ms=0)
-            with allowed_to_fail(instance):
+            with instance.allowed_to_fail():
                 has_come = aim.await_end_of_outage(topic, length_s)
                 instance.kill()
             aim.release()
@@ -80,6 +83,10 @@ class InstanceFaults:
                 fault.record.deviation = "at a random moment, because the instance did not write to that topic"
                 fault.record.text = f"kill instance {instance.number} {fault.record.deviation}"
             self._start_again(fault, instance)
+
+    def _take_offline(self, fault: ActiveFault) -> None:
+        with self._instances.allowed_to_fail():
+            take_offline(fault)
 
     def _restart(self, fault: ActiveFault) -> None:
         with self._victim(fault, "gracefully restart instance {}") as instance:
@@ -170,7 +177,7 @@ class InstanceFaults:
         else:
             # To hold a request back for a whole commit interval can be a long outage too.
             is_long = (self._watch.course.measured.commit_interval_s or 0.0) > thresholds.MIN_AIM_S
-            with allowed_to_fail(instance) if is_long else contextlib.nullcontext():
+            with instance.allowed_to_fail() if is_long else contextlib.nullcontext():
                 has_come = aim.await_moment(moment)
                 yield
         aim.release()
@@ -234,13 +241,3 @@ class InstanceFaults:
         if not await_condition(fault, self._watch, takeover.has_begun, thresholds.REBALANCE_S):
             return False
         return await_condition(fault, self._watch, lambda seen: takeover.is_complete(seen, time.time()), thresholds.TAKEOVER_S)
-
-
-@contextlib.contextmanager
-def allowed_to_fail(instance: Instance) -> Iterator[None]:
-    """Excuses an exit within the block. A correct application may give up in a long outage, and rely on its supervisor."""
-    instance.may_fail = True
-    try:
-        yield
-    finally:
-        instance.may_fail = False

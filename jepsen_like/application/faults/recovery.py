@@ -13,12 +13,18 @@ from jepsen_like.application.checks.recoveries import Recovery
 from jepsen_like.application.faults.instance_plan import SLOW_S
 from jepsen_like.application.faults.resumption import Activity, InputTimes, activities_since, processing_resumed_s, regular_work_of
 from jepsen_like.application.observations import Leadership, Observations, Partition
+from jepsen_like.application.open_transactions import blocked_until_s
 from jepsen_like.application.running.flow import Flow
 from jepsen_like.application.running.watch import Watch
 from raftkafka.base.errors import ErrorCode
 
+FEW_INPUTS = "the input file had too few lines left"
 _PENDING_INPUTS_S = 60.0
 """Older inputs are not searched for a sequence, because that would read all inputs at every poll."""
+
+
+class NotMeasured(Exception):
+    """The run cannot tell whether the application has recovered. The message is a clause that says why."""
 
 
 class RecoveryWait:
@@ -31,14 +37,14 @@ class RecoveryWait:
         with watch.now() as seen:
             self._work = regular_work_of(seen)
         if self._judges_output:
-            # The output shows more than the writes do, and a topic beside it may get records only for some inputs.
-            self._work = attrs.evolve(self._work, written_topics=frozenset())
+            # The output shows more than the writes do.
+            self._work = attrs.evolve(self._work, written_topic=None)
 
-    def measure(self, *, fault_s: float, absent_nodes: Collection[int] = (), needs_commits: bool = False) -> Recovery | None:
+    def measure(self, *, fault_s: float, absent_nodes: Collection[int] = (), needs_commits: bool = False) -> Recovery:
         """Waits until the application has resumed all its work, or until the limit. The cluster must have a leader for each partition.
 
-        Returns None if the application did not get the chance, because its input has ended or the brokers reject its writes. A group that
-        commits rarely must commit only if `needs_commits` is set, because every fault would otherwise take a whole interval.
+        A group that commits rarely must commit only if `needs_commits` is set, because every fault would otherwise take a whole interval.
+        Raises `NotMeasured`.
         """
         since_s = time.time()
         measured = self._watch.course.measured
@@ -54,24 +60,26 @@ class RecoveryWait:
         def is_over(seen: Observations) -> bool:
             nonlocal slowest
             activities = [*activities_since(seen, work, since_s), *self._processing(since_s)]
-            slowest = max(activities, key=lambda each: each.resumed_s, default=Activity("work", since_s))
+            slowest = max(activities, key=lambda each: (each.resumed_s, each.is_due), default=Activity("work", since_s))
             # Each partition needs a moment to get new records.
             has_resumed = slowest.resumed_s < math.inf and time.time() > since_s + thresholds.SAMPLE_S
-            return has_resumed or self._had_no_chance(seen, since_s)
+            return has_resumed or self._obstacle(seen, since_s) is not None
 
         self._watch.wait_unblocked(
             is_over, timeout_s=thresholds.RECOVERY_LIMIT_S + usual_s, doing=lambda: f"waiting for the application to {slowest.text}"
         )
         has_resumed = slowest.resumed_s < math.inf
         with self._watch.now() as seen:
-            if not has_resumed and self._had_no_chance(seen, since_s):
-                return None
+            reason = None if has_resumed else self._obstacle(seen, since_s) or self._doubt(slowest, since_s)
+            blocked_s = max(0.0, blocked_until_s(seen, time.time()) - since_s)
+        if reason is not None:
+            raise NotMeasured(reason)
         return Recovery(
             fault_s=fault_s,
             absent_nodes=tuple(sorted(absent_nodes)),
             since_s=since_s,
             took_s=max(0.0, min(slowest.resumed_s, time.time()) - since_s),
-            usual_s=usual_s,
+            usual_s=usual_s + blocked_s,
             has_resumed=has_resumed,
             slowest_activity=slowest.text,
         )
@@ -83,7 +91,9 @@ class RecoveryWait:
             return []
         inputs = []
         for fed in flow.feeder.ledger.all():
-            if fed.sent_s > since_s - _PENDING_INPUTS_S:
+            # A service may reject some of the requests of an input command, but the brokers accept every record in the end.
+            is_rejected = flow.input.command is not None and fed.accepted_s is None
+            if fed.sent_s > since_s - _PENDING_INPUTS_S and not is_rejected:
                 done_s = flow.completed_s(fed) if self._judges_output else fed.accepted_s
                 inputs.append(InputTimes(fed.sent_s, math.inf if done_s is None else done_s))
         count = thresholds.RESUMED_INPUT_COUNT
@@ -92,14 +102,32 @@ class RecoveryWait:
         text = "write the output of all new inputs" if self._judges_output else "accept its input"
         return [Activity(text, processing_resumed_s(inputs, since_s, count=count))]
 
-    def _had_no_chance(self, seen: Observations, since_s: float) -> bool:
-        """Returns whether the input has ended, or a topic still lacks in-sync replicas, as one does that requires all of them."""
+    def _obstacle(self, seen: Observations, since_s: float) -> str | None:
+        """Returns why further waiting is useless through no fault of the application, if it is."""
         flow = self._flow
-        if flow is not None and (flow.pacer.has_run_out or flow.feeder.is_done):
-            return True
+        if flow is not None and flow.feeder.is_done:
+            return "the input has ended"
+        if flow is not None and flow.pacer.is_running_low:
+            return FEW_INPUTS
         settled_s = since_s + thresholds.SLOW_NOTICE_S
         sends = (*activity.since(seen.sends, settled_s), *activity.since(seen.inputs, settled_s))
-        return any(send.error == ErrorCode.NOT_ENOUGH_REPLICAS for send in sends)
+        if any(send.error == ErrorCode.NOT_ENOUGH_REPLICAS for send in sends):
+            return "a topic had fewer in-sync replicas than its min.insync.replicas"
+        return None
+
+    def _doubt(self, missing: Activity, since_s: float) -> str | None:
+        """Returns why work that has not resumed by the limit may have a cause outside the application, if it may."""
+        if not missing.is_due:
+            return f"the application did not try to {missing.text}, and may have had nothing to write"
+        flow = self._flow
+        if flow is None:
+            return None
+        if any(reader.failure is not None for reader in flow.command_readers):
+            return "an output command was failing"
+        recent_s = max(since_s, time.time() - _PENDING_INPUTS_S)
+        if not any((fed.accepted_s or 0.0) > recent_s for fed in flow.accepted()):
+            return "no input was accepted"
+        return None
 
 
 def current_leaderships(seen: Observations) -> list[Leadership]:

@@ -30,6 +30,8 @@ class Activity(NamedTuple):
 
     text: str
     resumed_s: float
+    is_due: bool = True
+    """Whether the application is known to have such work. A producer whose last attempt has succeeded may simply have finished."""
 
 
 @attrs.frozen(kw_only=True)
@@ -39,7 +41,8 @@ class RegularWork:
     fetched: frozenset[Partition]
     committed: frozenset[tuple[str, Partition]]
     """The groups, each with a partition."""
-    written_topics: frozenset[str]
+    written_topic: str | None
+    """The busiest topic. Another one may get records only now and then, or only after a start."""
 
 
 def regular_work_of(seen: Observations) -> RegularWork:
@@ -60,7 +63,7 @@ def regular_work_of(seen: Observations) -> RegularWork:
     return RegularWork(
         fetched=frozenset(busy & delivered & followed),
         committed=frozenset(committed),
-        written_topics=frozenset(partition.topic for partition in busy & writes.keys()),
+        written_topic=next((partition.topic for partition, _ in writes.most_common(1) if partition in busy), None),
     )
 
 
@@ -84,9 +87,10 @@ def activities_since(seen: Observations, work: RegularWork, since_s: float) -> I
         if partition in fed_s:
             commit_times_s = _advancing_commit_times_s(seen, group, partition, since_s)
             yield Activity(f"commit {partition} for group {group}", after_records(partition, commit_times_s))
-    for topic in sorted(work.written_topics):
+    if (topic := work.written_topic) is not None:
         write_times_s = (send.at_s for send in sends if send.partition.topic == topic and not send.has_failed)
-        yield Activity(f"write to {topic}", next(write_times_s, math.inf))
+        last_attempt = next(send for send in reversed(seen.sends) if send.partition.topic == topic)
+        yield Activity(f"write to {topic}", next(write_times_s, math.inf), is_due=last_attempt.has_failed)
 
 
 def processing_resumed_s(inputs: Sequence[InputTimes], since_s: float, *, count: int) -> float:

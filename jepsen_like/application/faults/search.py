@@ -23,7 +23,7 @@ from jepsen_like.application.faults.broker_plan import BrokerPlan
 from jepsen_like.application.faults.holds import Holds
 from jepsen_like.application.faults.instance_plan import DOWN_S, InstancePlan, outage_s_of
 from jepsen_like.application.faults.leadership_plan import LeadershipPlan
-from jepsen_like.application.faults.recovery import RecoveryWait
+from jepsen_like.application.faults.recovery import FEW_INPUTS, NotMeasured, RecoveryWait
 from jepsen_like.application.faults.schedule import FaultSchedule
 from jepsen_like.application.faults.trials import Duration, Trial, step_of
 from jepsen_like.application.findings import counted, fault_during
@@ -49,11 +49,16 @@ WAITS_FOR_COMMITS = 4
 """About this many of the faults wait for a commit."""
 USUAL_BROKER_FAULTS_S = 180.0
 """What the faults of the brokers take without `--time`."""
+MIN_LINES_FOR_THE_ROUND = 200
+"""A shorter input file is spent on the essential faults, because it would leave seconds between two inputs."""
 
 
 def expected_duration_s(application: Application, options: Options, measured: Measurements) -> float:
     """Returns an estimate of how long the faults take, over which the run spreads an input file."""
-    brokers_s = options.time_s if application.has_own_faults or application.has_time_limit else USUAL_BROKER_FAULTS_S
+    line_count = len(application.input.records) if application.input else 0
+    is_too_short_for_the_round = 0 < line_count < MIN_LINES_FOR_THE_ROUND
+    has_whole_round = not (application.has_own_faults or application.has_time_limit or is_too_short_for_the_round)
+    brokers_s = USUAL_BROKER_FAULTS_S if has_whole_round else options.time_s
     if application.has_own_faults or not application.may_crash:
         return brokers_s
     kills_s = USUAL_KILL_COUNT * (KILL_OVERHEAD_S + measured.start_s)
@@ -82,16 +87,18 @@ class Search:
         self._application = application
         self._options = options
         self._failover_s = failover_s(cluster.layout)
+        self._instances = instances
         self._schedule = schedule
         self._watch = watch
         self._flow = flow
         self._recovery = RecoveryWait(watch, flow)
-        self._holds = Holds(cluster, instances, schedule=schedule, watch=watch, recovery=self._recovery)
+        self._holds = Holds(cluster, schedule=schedule, watch=watch, recovery=self._recovery)
         self._recoveries: list[Recovery] = []
         self._has_recovered = False
-        """Whether the application was seen to resume all its work after the last fault."""
+        """Whether the run has waited for the application to resume all its work since the last fault."""
         self._skipped_purposes = ["any leadership fault"]
         """The faults of the first round that have not been injected."""
+        self._skipping_reason = "the faults ended early"
         self._unmet: list[str] = []
         self._untested: list[str] = []
         self._last_fault_end_s = watch.course.measured.steady_s
@@ -119,8 +126,7 @@ class Search:
         finally:
             ending.unmet += self._unmet
             if self._skipped_purposes:
-                advice = " Without --time, the run injects all of them." if self._application.has_time_limit else ""
-                self._untested.append(f"These faults of the brokers: {'; '.join(self._skipped_purposes)}.{advice}")
+                self._untested.append(f"These faults of the brokers, because {self._skipping_reason}: {'; '.join(self._skipped_purposes)}.")
             ending.untested += dict.fromkeys(self._untested)
             ending.recoveries += self._recoveries
 
@@ -162,11 +168,22 @@ class Search:
                     self._skipped_purposes = [trial.purpose for trial in trials]
                     self._untested += plan.untested()
             for trial in trials:
-                if time.monotonic() >= until_s or (self._flow is not None and self._flow.pacer.has_run_out):
+                if (reason := self._reason_to_end_the_round(until_s)) is not None:
+                    self._skipping_reason = reason
                     return
                 self._try(trial)
             if not self._application.has_time_limit:
                 return
+
+    def _reason_to_end_the_round(self, until_s: float) -> str | None:
+        if time.monotonic() >= until_s:
+            return "--time was over"
+        if self._flow is not None and self._flow.pacer.is_running_low:
+            return FEW_INPUTS
+        with self._watch.now() as seen:
+            if seen.item_count > thresholds.MAX_OBSERVATIONS_BEFORE_A_FAULT:
+                return "the application sends too many requests for a longer run"
+        return None
 
     def _may_crash(self) -> bool:
         return self._application.may_crash and self._are_instances_reachable
@@ -186,7 +203,7 @@ class Search:
             self._await_work(trial.purpose)
             if trial.awaits_recovery and not self._has_recovered:
                 self._await_recovery()
-            with self._holds.excusing_exits() if trial.duration is Duration.OUTAGE else contextlib.nullcontext():
+            with self._instances.allowed_to_fail() if trial.duration is Duration.OUTAGE else contextlib.nullcontext():
                 faults = self._inject(trial, [attrs.evolve(step, seed=step.seed + attempt) for step in trial.steps])
                 if trial.awaits_recovery and faults:
                     self._await_recovery()
@@ -206,12 +223,16 @@ class Search:
         """Injects one attempt, and returns the faults that have begun. Raises `_NotWorking`."""
         earlier_count = len(self._watch.course.faults)
         recovery = None
-        if trial.duration is Duration.OUTAGE:
-            self._holds.keep_offline(steps[0], meanwhile=trial.meanwhile)
-        elif trial.duration is Duration.UNTIL_RECOVERED and self._holds.can_spare_a_broker():
-            recovery = self._holds.keep_broker_away(steps[0], needs_commits=trial.needs_commits)
-        else:
-            self._schedule.follow(steps)
+        match trial.duration:
+            case Duration.FIXED:
+                self._schedule.follow(steps)
+            case Duration.OUTAGE:
+                self._holds.keep_offline(steps[0], meanwhile=trial.meanwhile)
+            case Duration.UNTIL_RECOVERED:
+                try:
+                    recovery = self._holds.keep_broker_away(steps[0], needs_commits=trial.needs_commits)
+                except NotMeasured as error:
+                    self._untested.append(f"Whether the application works while a broker stays away, because {error}.")
         faults = self._watch.course.faults[earlier_count:]
         self._last_fault_end_s = time.time()
         self._has_recovered = False
@@ -220,26 +241,24 @@ class Search:
             self._trials_by_fault.update(dict.fromkeys(faults, trial))
         if trial.purpose in self._skipped_purposes:
             self._skipped_purposes.remove(trial.purpose)  # The coverage lists a fault that could not begin.
-        if trial.duration is Duration.UNTIL_RECOVERED and recovery is None:
-            self._untested.append(
-                "Whether the application works for as long as a broker is away. That needs an input that continues, and three replicas "
-                "of each topic, of which min.insync.replicas requires at most two."
-            )
-        self._note(recovery)
+        if recovery is not None:
+            self._note(recovery)
         return faults
 
     def _await_recovery(self) -> None:
         """Waits until the application has resumed all its work on the healthy cluster. Raises `_NotWorking`."""
         broker_faults = [fault for fault in self._watch.course.faults if fault.instance is None]
         faults = broker_faults or self._watch.course.faults
-        if faults:
-            self._note(self._recovery.measure(fault_s=faults[-1].at_s))
         self._has_recovered = True
-
-    def _note(self, recovery: Recovery | None) -> None:
-        """Keeps a recovery for the verdict. Raises `_NotWorking` if it has not happened."""
-        if recovery is None:
+        if not faults:
             return
+        try:
+            self._note(self._recovery.measure(fault_s=faults[-1].at_s))
+        except NotMeasured as error:
+            self._untested.append(f"The recovery from some faults of the brokers, because {error}.")
+
+    def _note(self, recovery: Recovery) -> None:
+        """Keeps a recovery for the verdict. Raises `_NotWorking` if it has not happened."""
         self._recoveries.append(recovery)
         if not recovery.has_resumed:
             raise _NotWorking(f"the application did not {recovery.slowest_activity} for {recovery.took_s:.0f} s")

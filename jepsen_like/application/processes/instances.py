@@ -28,8 +28,8 @@ class Instance:
         self.number = number
         self.lock = threading.RLock()
         self.is_closed = False
-        self.may_fail = False
-        """Whether an exit is acceptable now, as in a long outage. The instance is then restarted, however often it exits."""
+        self._excuses: list[object] = []
+        """The reasons why an exit is acceptable now, such as a long outage. The instance is then restarted, however often it fails."""
         self.failure_count = 0
         """How often it has exited by itself while that was not acceptable."""
         self._launcher = launcher
@@ -38,6 +38,20 @@ class Instance:
         self._is_paused = False
         self._control = launcher.control(number)
         self.process = self._record_start()
+
+    @property
+    def may_fail(self) -> bool:
+        return bool(self._excuses)
+
+    @contextlib.contextmanager
+    def allowed_to_fail(self) -> Iterator[None]:
+        """Excuses an exit within the block. A correct application may give up in a long outage, and rely on its supervisor."""
+        excuse = object()
+        self._excuses.append(excuse)
+        try:
+            yield
+        finally:
+            self._excuses.remove(excuse)
 
     @property
     def is_up(self) -> bool:
@@ -162,6 +176,14 @@ class Instances:
                 has_any_failed = True
         return is_any_running and not has_any_failed
 
+    @contextlib.contextmanager
+    def allowed_to_fail(self) -> Iterator[None]:
+        """Excuses the exit of any instance within the block."""
+        with contextlib.ExitStack() as stack:
+            for instance in self.all:
+                stack.enter_context(instance.allowed_to_fail())
+            yield
+
     def stop(self) -> None:
         """Shuts all instances down at the same time."""
         threads = []
@@ -216,7 +238,8 @@ class Instances:
         if instance.is_closed:
             return False
         if process.may_fail:
-            return True
+            # An application that is never crashed may be a job that has finished, and a restart would repeat its work.
+            return bool(process.exit_code) or self.restarts_failures
         if instance.failure_count > MAX_RESTARTS:
             return False
         # A zombie may exit when it learns that it was fenced.

@@ -18,6 +18,8 @@ BACKLOG_LIMIT_S = 8.0
 """The input slows down while the output is this much further behind than usual."""
 HELD_BACK_SHARE = 0.1
 """This share of a file is fed only after the last fault."""
+LOW_PER_S = 0.2
+"""Below this rate, a file is too short for any further fault that is not essential."""
 RESERVE_S = 15.0
 """The inputs that are left are always spread over at least this long, and over half of the time that the faults have taken so far."""
 
@@ -45,6 +47,11 @@ class Pacer:
     def has_run_out(self) -> bool:
         """Whether a file has no more records for the faults."""
         return self._limit is not None and len(self._feeder.ledger.all()) >= self._limit
+
+    @property
+    def is_running_low(self) -> bool:
+        """Whether a file has so few records left that a wait for the next one would look like a stall of the application."""
+        return self.has_run_out or (self._limit is not None and self.records_per_s < LOW_PER_S)
 
     def begin_faults(self, *, usual_delay_s: float, faults_s: float) -> None:
         """Ends the measurement of the rate. `usual_delay_s` is the time that an input needs to reach the output without faults."""

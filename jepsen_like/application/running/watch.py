@@ -106,13 +106,17 @@ class Watch:
         return self.wait(is_done, timeout_s=timeout_s, doing=doing)
 
     def wait_unblocked(self, condition: Callable[[Observations], bool], *, timeout_s: float, doing: Activity) -> bool:
-        """Like `wait_for`, but the timeout counts only from the end of any transaction that an ended process has left open."""
+        """Like `wait_for`, but the timeout counts only from the end of any transaction that an ended process has left open.
+
+        A process that ends during the wait does not count, or one that crashes again and again would make the wait endless.
+        """
+        began_s = time.time()
         left_s = timeout_s
         while left_s > 0:
             if self.wait_for(condition, timeout_s=left_s, doing=doing):
                 return True
             with self.now() as seen:
-                left_s = blocked_until_s(seen, time.time()) + timeout_s - time.time()
+                left_s = blocked_until_s(seen, time.time(), ended_before_s=began_s) + timeout_s - time.time()
         return False
 
     def sleep(self, seconds: float, *, doing: Activity) -> None:

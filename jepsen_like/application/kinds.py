@@ -352,7 +352,7 @@ OUTPUT_STOPPED = attrs.evolve(STOPPED_WORKING, cause="no-output", summary="the a
 NO_RECOVERY = attrs.evolve(
     STOPPED_WORKING,
     cause="no-recovery",
-    summary="the application did not recover from a fault of the brokers",
+    summary="the application did not recover from a fault",
     advice="Every partition had a leader for longer than any default timeout of a client. Retry after errors, or exit so that a supervisor "
     "restarts the process. If the application got no error, its client library may have a bug, so try the library's latest version.",
 )

@@ -100,7 +100,10 @@ class RecoveryWait:
         if not flow.pacer.is_adjustable:  # A short file, or the user's own rate, may have few inputs to spare.
             count = min(count, math.ceil(thresholds.SAMPLE_S * flow.pacer.records_per_s))
         text = "write the output of all new inputs" if self._judges_output else "accept its input"
-        return [Activity(text, processing_resumed_s(inputs, since_s, count=count))]
+        resumed_s = processing_resumed_s(inputs, since_s, count=count)
+        if resumed_s < math.inf and self._judges_output and flow.command_readers:
+            resumed_s = since_s  # The run knows only when it has read such an output, which it does rarely on a busy machine.
+        return [Activity(text, resumed_s)]
 
     def _obstacle(self, seen: Observations, since_s: float) -> str | None:
         """Returns why further waiting is useless through no fault of the application, if it is."""

@@ -254,3 +254,29 @@ def test_make_passes_the_commands_on_unchanged(tmp_path: Path) -> None:
     make = ["make", "-o", ".venv/.dev", "chaos", f"PY={python}", f"RUN={text}", f"VERIFY={text}"]
     words = subprocess.run(make, cwd=ROOT, env={"PATH": os.environ["PATH"]}, capture_output=True, text=True, check=True).stdout.splitlines()
     assert [words[words.index(option) + 1] for option in ("--run", "--verify")] == [text, text]
+
+
+TRANSACTIONAL_PRODUCER = """
+import os, time, confluent_kafka
+settings = {"transactional.id": f"sink-{os.getpid()}", "transaction.timeout.ms": 600_000}
+producer = confluent_kafka.Producer({"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"], **settings})
+producer.init_transactions()
+while True:
+    producer.begin_transaction()
+    producer.produce("t", str(time.time()))
+    producer.commit_transaction()
+    time.sleep(0.1)
+"""
+
+
+@pytest.mark.cluster
+@pytest.mark.long
+def test_transaction_of_a_killed_instance_stays_open(tmp_path: Path) -> None:
+    """The application may still commit it, as Flink does when it recovers."""
+    plan = tmp_path / "plan"
+    plan.write_text("0 ms +300 kill-instance i1 at=transaction\n")
+    done = chaos(tmp_path, *ONE_NODE, "--run", shlex.join([sys.executable, "-c", TRANSACTIONAL_PRODUCER]), "--plan", str(plan))
+    report = report_of(tmp_path)
+    assert [fault["kind"] for fault in report["faults"]] == ["kill-instance"], done.stdout
+    assert "An aborted transaction." not in report["tested"]
+    assert "Records in an aborted transaction." in report["not_tested"]

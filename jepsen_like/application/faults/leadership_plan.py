@@ -50,7 +50,7 @@ class LeadershipPlan:
         texts = list(NOT_IN_THE_ROUND)
         if self._usage.is_group_member:
             silent = "group coordinator" if self._is_odd_seed else "partition leader"
-            texts.append(f"A silent {silent}, unless it was on the paused broker by chance. The next seed aims at one.")
+            texts.append(f"A silent {silent}, unless it happened to be on the paused broker. The next seed aims at one.")
         if not self._may_crash:
             texts.append("A restart of the application while a topic has no leader, because the run may not crash it.")
         return texts

@@ -282,10 +282,13 @@ def test_verified_output_does_not_excuse_the_end_of_commits_without_a_membership
     assert [finding.kind.name for finding in run.verdict(Ending(is_verified=True)).findings] == findings
 
 
+@pytest.mark.parametrize("last_send_s", [9.5, 8], ids=["a request just before the fault", "no request just before the fault"])
 @pytest.mark.parametrize(("created_s", "result"), [(11, Result.PASSED), (20, Result.UNKNOWN)])
-def test_client_that_stalls_until_after_a_fault_is_tested_but_an_idle_one_is_not(created_s: float, result: Result) -> None:
+def test_client_that_stalls_until_after_a_fault_is_tested_but_an_idle_one_is_not(
+    last_send_s: float, created_s: float, result: Result
+) -> None:
     run = Run()
-    for at_s in (8.5, 9, 9.5):
+    for at_s in (7, 7.5, last_send_s):
         run.send(at_s, f"{at_s}")
     run.elect(14, 2)
     run.send(20, "a", created_s=[created_s])

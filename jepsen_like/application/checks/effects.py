@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import statistics
 from bisect import bisect_left, bisect_right
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from jepsen_like.application import thresholds
 from jepsen_like.application.activity import DATA_KEYS, moved_times
@@ -27,11 +27,11 @@ class Effects:
         self._requests = grouped(seen.requests, lambda request: request.client)
         self._usual_latencies_s = _usual_latencies_s(seen)
 
-    def clients_hit_by(self, fault: FaultSpan) -> list[str]:
-        """Returns the clients that were working before a fault, and that it affected."""
+    def clients_hit_by(self, fault: FaultSpan, *, stalled: Collection[str] = ()) -> list[str]:
+        """Returns the clients that were working before a fault, and that it affected. The `stalled` clients are known to be affected."""
         working = [client for client in self.moved if self._was_working(client, fault)]
         if fault.instance is None:
-            return [client for client in working if self._is_affected(client, fault)]
+            return [client for client in working if client in stalled or self._is_affected(client, fault)]
         if not _has_reached_instance(self._seen, fault):
             return []
         return [client for client in working if self._seen.identity(client).instance == fault.instance]

@@ -29,8 +29,14 @@ class Evidence:
 def evidence_of(seen: Observations, stalls: Sequence[Stall], *, needs_faults: bool) -> Evidence:
     """Finds the clients that each fault has tested."""
     effects = Effects(seen)
-    hit = {fault: effects.clients_hit_by(fault) for fault in seen.faults}
-    tested = {fault: [client for client in clients if _worked_through(effects, stalls, client, fault)] for fault, clients in hit.items()}
+    hit = {}
+    tested = {}
+    for fault in seen.faults:
+        # A client that waits for a leader throughout a fault sends no request that could show the fault's effect. It may also be in a
+        # backoff when the cluster has recovered.
+        stalled = {stall.client for stall in stalls if stall.fault == fault and stall.began_s < fault.until_s}
+        hit[fault] = effects.clients_hit_by(fault, stalled=stalled)
+        tested[fault] = [client for client in hit[fault] if _worked_through(effects, client, fault, has_stalled=client in stalled)]
     doubt = why_no_records(seen, effects.moved) or _why_instances_are_out_of_reach(seen)
     if doubt is None and needs_faults and not any(tested.values()):
         doubt = _why_no_fault_counts(seen, effects.moved, was_any_client_hit=any(hit.values()))
@@ -50,13 +56,11 @@ def why_no_records(seen: Observations, moved: Mapping[str, Sequence[float]]) -> 
     return None
 
 
-def _worked_through(effects: Effects, stalls: Sequence[Stall], client: str, fault: FaultSpan) -> bool:
+def _worked_through(effects: Effects, client: str, fault: FaultSpan, *, has_stalled: bool) -> bool:
     if fault.instance is not None:
         # A new process may have new client ids, and another instance may have taken over the work.
         return any(effects.has_moved(other, fault.until_s, math.inf) for other in effects.moved)
     has_moved_during = effects.has_moved(client, fault.at_s, fault.until_s + AFTER_RECOVERY_S)
-    # A client that waited for a leader throughout the fault may still be in its backoff when the cluster has recovered.
-    has_stalled = any(stall.client == client and stall.fault == fault and stall.began_s < fault.until_s for stall in stalls)
     return (has_moved_during or has_stalled) and effects.moved[client][-1] > fault.until_s
 
 

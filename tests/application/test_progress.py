@@ -118,6 +118,12 @@ def test_consumer_without_a_group_that_stops_at_a_fault_has_work_left(fetches: d
     assert (backlog.client, backlog.topics) == ("reader", {"orders"})
 
 
+def test_consumer_without_a_group_whose_process_started_during_the_fault_may_have_only_restored_a_state() -> None:
+    run = without_group({14: (0, 5)})
+    run.restart(10.5)
+    assert not left(run)
+
+
 @pytest.mark.parametrize(("earlier_writer", "has_work_left"), [("other", False), ("own", True)])
 def test_standby_that_takes_over_the_partition_which_it_followed_has_finished(earlier_writer: str, has_work_left: bool) -> None:
     run = Run()

@@ -20,10 +20,13 @@ def stopped_before_the_faults(seen: Observations, last_s: float) -> bool:
     return last_s < first_fault_s(seen) - thresholds.REQUEST_GAP_S
 
 
-def stopped_at_a_broker_fault(seen: Observations, last_s: float) -> bool:
-    """Whether a fault of the brokers or the network was active at a client's last request, or began before its next one was due."""
+def stopped_at_a_broker_fault(seen: Observations, client: str, last_s: float) -> bool:
+    """Whether a fault of the brokers or the network was active at a client's last request, or began before its next one was due.
+
+    A process that has started during that fault does not count, because it may just have finished to restore a state.
+    """
     fault = fault_during(seen.faults, last_s, last_s + thresholds.REQUEST_GAP_S)
-    return fault is not None and fault.instance is None
+    return fault is not None and fault.instance is None and seen.process_of(client, last_s).at_s < fault.at_s
 
 
 def runs_to_the_end(seen: Observations, client: str, at_s: float = math.inf) -> bool:

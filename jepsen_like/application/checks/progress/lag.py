@@ -98,7 +98,8 @@ def _has_finished(seen: Observations, logs: Logs, reading: Reading) -> bool:
         return True
     if reading.group is not None:
         return False
-    stopped_between_faults = last_fetch_s < seen.healed_s and not clients.stopped_at_a_broker_fault(seen, last_fetch_s)
+    stopped_at_a_fault = clients.stopped_at_a_broker_fault(seen, reading.last_position.client, last_fetch_s)
+    stopped_between_faults = last_fetch_s < seen.healed_s and not stopped_at_a_fault
     return stopped_between_faults or has_loaded_and_rests(logs, reading)
 
 

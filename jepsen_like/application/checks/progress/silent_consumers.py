@@ -90,7 +90,7 @@ def _has_finished(seen: Observations, logs: Logs, consumer: _Consumer, readings:
         return True
     if consumer.last_event is not None:
         return False
-    if not clients.stopped_at_a_broker_fault(seen, consumer.last_s):
+    if not clients.stopped_at_a_broker_fault(seen, consumer.client, consumer.last_s):
         return True
     own_readings = [reading for reading in readings if reading.last_position.client == consumer.client]
     return all(_is_over(seen, logs, reading) for reading in own_readings)

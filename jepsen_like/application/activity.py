@@ -7,7 +7,7 @@ from itertools import takewhile
 from typing import Protocol, TypeVar
 
 from jepsen_like.application.measuring.measurements import Measurements
-from jepsen_like.application.observations import Observations, Process
+from jepsen_like.application.observations import Delivery, Observations, Partition, Process
 from jepsen_like.application.thresholds import IDLE_S, RETURN_TO_WORK_S, STABLE_GROUP_S, STEADY_PRODUCER_S
 from raftkafka.protocol.api_keys import ApiKey
 
@@ -46,6 +46,25 @@ def moves_since(seen: Observations, begin_s: float) -> Iterator[ClientEvent]:
     """Yields the successful Produce requests and the fetched batches after a time."""
     yield from (send for send in since(seen.sends, begin_s) if not send.has_failed)
     yield from since(seen.deliveries, begin_s)
+
+
+def latest_deliveries_to(seen: Observations, instance: int) -> list[Delivery]:
+    """Returns the latest delivery of each partition that an instance was the last to fetch."""
+    latest = {delivery.partition: delivery for delivery in seen.deliveries}
+    return of_instance(seen, instance, list(latest.values()))
+
+
+def uncommitted_partitions(seen: Observations, instance: int) -> set[Partition]:
+    """Returns the partitions in which an instance holds fetched records beyond the last commit.
+
+    A partition without any commit, such as a changelog, is not among them, because nothing will commit it.
+    """
+    committed = {commit.partition: commit.offset for commit in seen.commits if commit.is_accepted}
+    partitions = set()
+    for delivery in latest_deliveries_to(seen, instance):
+        if delivery.partition in committed and committed[delivery.partition] < delivery.end_offset:
+            partitions.add(delivery.partition)
+    return partitions
 
 
 def moved_times(seen: Observations) -> dict[str, list[float]]:

@@ -7,7 +7,7 @@ from itertools import pairwise
 
 import attrs
 
-from jepsen_like.application.activity import moves_since, of_instance, since
+from jepsen_like.application.activity import moves_since, of_instance, since, uncommitted_partitions
 from jepsen_like.application.observations import Observations, Request, Send
 from raftkafka.protocol.api_keys import ApiKey
 
@@ -42,12 +42,7 @@ class Moments:
 
     def holds_uncommitted_records(self, seen: Observations) -> bool:
         """Whether the instance was the last to fetch some partition, and its group has not committed those records."""
-        latest_deliveries = {delivery.partition: delivery for delivery in seen.deliveries}
-        committed = {commit.partition: commit.offset for commit in seen.commits if commit.is_accepted}
-        for delivery in of_instance(seen, self.instance, list(latest_deliveries.values())):
-            if committed.get(delivery.partition, delivery.end_offset) < delivery.end_offset:
-                return True
-        return False
+        return bool(uncommitted_partitions(seen, self.instance))
 
     def has_moved_records_after(self, seen: Observations, begin_s: float) -> bool:
         return bool(of_instance(seen, self.instance, list(moves_since(seen, begin_s))))

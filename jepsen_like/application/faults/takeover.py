@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from jepsen_like.application.activity import instance_of, since
+from jepsen_like.application.activity import instance_of, latest_deliveries_to, since, uncommitted_partitions
 from jepsen_like.application.observations import Delivery, Observations, Partition
 from jepsen_like.application.thresholds import SUCCESSOR_WORK_S, TAKEOVER_S
 
@@ -13,18 +13,10 @@ class Takeover:
     def __init__(self, seen: Observations, instance: int, paused_s: float) -> None:
         self._instance = instance
         self._paused_s = paused_s
-        latest_deliveries = {delivery.partition: delivery for delivery in seen.deliveries}
-        own_deliveries = [delivery for delivery in latest_deliveries.values() if instance_of(seen, delivery) == instance]
-        self.partitions = frozenset(delivery.partition for delivery in own_deliveries)
-
-        committed = {commit.partition: commit.offset for commit in seen.commits if commit.is_accepted}
-        self._unfinished: set[Partition] = set()
-        """The partitions in which the instance holds uncommitted records, and in which the successor's commit shows its progress."""
+        self.partitions = frozenset(delivery.partition for delivery in latest_deliveries_to(seen, instance))
         commits_in_time = (seen.measured.commit_interval_s or 0.0) < TAKEOVER_S / 2
-        for delivery in own_deliveries:
-            # A partition without any commit, such as a changelog, is not one that a successor will commit.
-            if commits_in_time and delivery.partition in committed and committed[delivery.partition] < delivery.end_offset:
-                self._unfinished.add(delivery.partition)
+        self._unfinished = uncommitted_partitions(seen, instance) if commits_in_time else set()
+        """The partitions in which the instance holds uncommitted records, and in which the successor's commit shows its progress."""
 
     def has_begun(self, seen: Observations) -> bool:
         """Whether another instance has fetched records of these partitions."""

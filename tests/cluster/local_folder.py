@@ -15,7 +15,7 @@ from raftkafka.base.program import program
 from raftkafka.cli.main import main
 from raftkafka.cluster.layout import ClusterLayout, load_layout
 from raftkafka.cluster.process_table import end_process
-from tests.cluster.real_cluster import free_first_port
+from tests.ports import free_first_port
 
 
 class LocalFolder:

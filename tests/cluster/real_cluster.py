@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import random
 import signal
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
@@ -17,7 +16,7 @@ from raftkafka.cluster.elastic import commands as elastic
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, existing_layout, load_layout
 from raftkafka.cluster.node_files import write_node_files
 from raftkafka.cluster.nodes import Nodes
-from raftkafka.cluster.ports import Reservation, node_ports
+from raftkafka.cluster.ports import Reservation
 from raftkafka.cluster.processes import running_pid
 from raftkafka.cluster.securing import secure
 from raftkafka.cluster.snapshot import ClusterView, PartitionView
@@ -210,11 +209,3 @@ class RealCluster:
                 del os.environ["RAFTKAFKA_HOME"]
             else:
                 os.environ["RAFTKAFKA_HOME"] = before
-
-
-def free_first_port(node_count: int) -> int:
-    """Returns the first port of a free range. The search order is random, so that concurrent test runs do not collide."""
-    choices = list(range(13_000, 22_000, 10))
-    random.SystemRandom().shuffle(choices)
-    with Reservation() as ports:
-        return ports.take_range(node_count, firsts=choices, ports_of=node_ports)

@@ -11,7 +11,7 @@ from confluent_kafka.admin import AdminClient
 from raftkafka.cluster import commands
 from raftkafka.cluster.layout import existing_layout
 from raftkafka.cluster.waiting import TIMEOUT_S
-from tests.cluster.real_cluster import free_first_port
+from tests.ports import free_first_port
 
 pytestmark = pytest.mark.cluster
 

@@ -11,10 +11,10 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from raftkafka.cluster import commands
 from raftkafka.cluster.layout import existing_layout
-from raftkafka.cluster.ports import free_range
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.tools.librdkafka.clients import records_of
 from tests.broker.dashboard_metrics import missing
+from tests.ports import free_first_port
 
 pytestmark = pytest.mark.cluster
 
@@ -25,7 +25,7 @@ ROUNDS = 5
 def test_every_node_exposes_every_dashboard_series(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path))
     try:
-        commands.up(name="test", node_count=3, first_port=free_range(3))
+        commands.up(name="test", node_count=3, first_port=free_first_port(3))
         nodes = existing_layout("test").nodes
         servers = ",".join(f"127.0.0.1:{node.port}" for node in nodes)
 

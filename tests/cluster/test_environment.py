@@ -15,7 +15,7 @@ from raftkafka.base.program import program
 from raftkafka.cluster import systems
 from raftkafka.cluster.layout import load_layout
 from raftkafka.cluster.processes import pid_of
-from tests.cluster.real_cluster import free_first_port
+from tests.ports import free_first_port
 
 pytestmark = pytest.mark.cluster
 

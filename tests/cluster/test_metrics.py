@@ -9,8 +9,8 @@ import pytest
 
 from raftkafka.cluster import commands
 from raftkafka.cluster.layout import existing_layout
-from raftkafka.cluster.ports import free_range
 from raftkafka.cluster.waiting import TIMEOUT_S
+from tests.ports import free_first_port
 
 pytestmark = [pytest.mark.cluster, pytest.mark.essential]
 
@@ -20,7 +20,7 @@ def test_make_cluster_prints_the_metrics_addresses(
 ) -> None:
     monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path))
     try:
-        commands.up(name="test", node_count=2, first_port=free_range(2))
+        commands.up(name="test", node_count=2, first_port=free_first_port(2))
         line = next(line for line in capsys.readouterr().out.splitlines() if line.startswith("metrics"))
         pages = [urllib.request.urlopen(address, timeout=TIMEOUT_S).read().decode() for address in line.split()[1:]]
         assert len(pages) == 2

@@ -14,9 +14,9 @@ import pytest
 from raftkafka.cluster import commands, monitoring
 from raftkafka.cluster.console_process import start_console
 from raftkafka.cluster.layout import existing_layout
-from raftkafka.cluster.ports import free_range
 from raftkafka.cluster.waiting import wait_until
 from tests.cluster.test_dashboards import work
+from tests.ports import free_first_port
 
 pytestmark = [
     pytest.mark.cluster,
@@ -42,8 +42,8 @@ def test_promtool_accepts_the_generated_files(tmp_path: Path) -> None:
 def test_every_node_is_scraped_and_no_alert_fires(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path))
     try:
-        commands.up(name="test", node_count=3, first_port=free_range(3))
-        port = free_range(1)
+        commands.up(name="test", node_count=3, first_port=free_first_port(3))
+        port = free_first_port(1)
         console = start_console(existing_layout("test"))
         assert console is not None
         config = written(

@@ -16,7 +16,8 @@ from raftkafka.base.program import program
 from raftkafka.cluster.process_table import own_command_lines
 from raftkafka.cluster.processes import pid_of
 from raftkafka.cluster.waiting import TIMEOUT_S
-from tests.cluster.real_cluster import RealCluster, free_first_port
+from tests.cluster.real_cluster import RealCluster
+from tests.ports import free_first_port
 
 pytestmark = [pytest.mark.cluster, pytest.mark.essential]
 

@@ -17,8 +17,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from raftkafka.base.program import program
-from raftkafka.cluster.ports import free_range
-from tests.ports import unused_ports
+from tests.ports import free_first_port, unused_ports
 
 playwright = pytest.importorskip("playwright.sync_api", reason="playwright is not installed")
 expect = playwright.expect
@@ -96,7 +95,7 @@ def running_cluster(home: Path, *options: str) -> Iterator[Running]:
     """Starts a cluster as a user does, and deletes it afterwards."""
     cluster = Running(home)
     try:
-        output = cluster.command("up", "--port", str(free_range(3)), *options)
+        output = cluster.command("up", "--port", str(free_first_port(3)), *options)
         address, bootstrap = re.search(r"console +(http://[\w.:]+)", output), re.search(r"bootstrap +(\S+)", output)
         assert address is not None and bootstrap is not None, output
         cluster.address, cluster.bootstrap = address[1], bootstrap[1]

@@ -19,7 +19,9 @@ TIMEOUT_S = 600
 def clean_environment() -> dict[str, str]:
     """Returns the environment without the variables that would lead to this checkout or configure a broker. Balancing stays off."""
     prefixes = ("PYTHON", "PYTEST_", "KAFKA_", "RAFTKAFKA_", "GIT_", "MAKE", "MFLAGS", "CLUSTER_ID")
-    return {name: value for name, value in os.environ.items() if name == balancing.VARIABLE or not name.startswith(prefixes)}
+    # Without the worker's number, a cluster would also take the ports of the other workers.
+    kept = (balancing.VARIABLE, "PYTEST_XDIST_WORKER", "PYTEST_XDIST_WORKER_COUNT")
+    return {name: value for name, value in os.environ.items() if name in kept or not name.startswith(prefixes)}
 
 
 def run(*command: str | Path, cwd: Path, env: Mapping[str, str] | None = None, stdin: str = "") -> str:

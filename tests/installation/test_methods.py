@@ -16,8 +16,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.real_cluster import free_first_port
 from tests.installation.sources import SUPPORTED_PYTHONS, TIMEOUT_S, find_python, run
+from tests.ports import free_first_port
 
 pytestmark = [pytest.mark.slow, pytest.mark.cluster, pytest.mark.long]
 

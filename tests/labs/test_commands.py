@@ -13,10 +13,10 @@ from click.testing import CliRunner, Result
 
 from raftkafka.base.program import program
 from raftkafka.cli.commands import commands
-from raftkafka.cluster.ports import free_range
 from tests.labs.projects.bugs import BUGS, SOLUTIONS
 from tests.labs.solutions import CORRECT, LABS, source
 from tests.labs.test_submissions import zipped
+from tests.ports import free_first_port
 from tests.teaching.test_fault_plans import solution
 
 pytestmark = pytest.mark.slow
@@ -242,7 +242,7 @@ def test_real_brokers_fail_over_with_a_students_election() -> None:
     def leader() -> str:
         return "".join(re.findall(r"Leader: (\w+)", run("topics", *bootstrap, "--describe", "--topic", "t")))
 
-    port = free_range(3)
+    port = free_first_port(3)
     bootstrap = ("--bootstrap-server", f"127.0.0.1:{port + 1}")
     write("elect_leader.py", CORRECT["elect-leader"])
     try:

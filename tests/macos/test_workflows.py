@@ -24,8 +24,9 @@ from raftkafka.cluster.process_table import is_paused, own_command_lines
 from raftkafka.cluster.processes import pid_of
 from raftkafka.cluster.waiting import wait_until
 from tests import balancing
-from tests.cluster.real_cluster import RealCluster, free_first_port
+from tests.cluster.real_cluster import RealCluster
 from tests.macos import behaviours_met, emulating
+from tests.ports import free_first_port
 
 pytestmark = [pytest.mark.slow, pytest.mark.cluster, pytest.mark.linux("the emulation runs on Linux")]
 

@@ -54,13 +54,14 @@ from raftkafka.raft.store import RaftStore
 from raftkafka.raft.voters import VoterSet
 from raftkafka.server.disk import PosixDisk
 from raftkafka.storage.directories.meta_properties import METADATA_DIRECTORY
+from tests.ports import free_first_port
 from tests.project.scenes import HEALTHY, Scene
 
 
 @pytest.fixture
 def layout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ClusterLayout:
     monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path))
-    made = new_layout(name="dev", node_count=3, first_port=free_range(3))
+    made = new_layout(name="dev", node_count=3, first_port=free_first_port(3))
     save_layout(made)
     return made
 
@@ -423,7 +424,7 @@ def test_http_ports_differ_from_those_of_other_clusters(layout: ClusterLayout) -
     assert [node.http_port for node in layout.nodes] == [0, 0, 0]
     first = extra_ports(layout)
     save_layout(first)
-    second = extra_ports(new_layout(name="second", node_count=3, first_port=free_range(3)))
+    second = extra_ports(new_layout(name="second", node_count=3, first_port=free_first_port(3)))
     assert len({node.http_port for node in (*first.nodes, *second.nodes)} - {0}) == 6
     assert extra_ports(first) == first
     with socket.socket() as holder:

@@ -19,8 +19,9 @@ from raftkafka.cluster.elastic.scaling import next_node
 from raftkafka.cluster.elastic.shares import shares_table
 from raftkafka.cluster.elastic.throttle import Throttle
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, new_layout
-from raftkafka.cluster.ports import Reservation, free_range
+from raftkafka.cluster.ports import Reservation
 from raftkafka.cluster.snapshot import ClusterView, PartitionView, QuorumView
+from tests.ports import free_first_port
 
 NOBODY = ClusterClient([], client_id="test", timeout_s=0, request_timeout_s=0)
 ONE = NodeLayout(node_id=1, port=0, controller_port=0, directory=Path("other", "node1"))
@@ -54,7 +55,7 @@ def view(*partitions: PartitionView, brokers: tuple[int, ...] = (1, 2, 3), voter
 @pytest.fixture
 def layout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ClusterLayout:
     monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path))
-    made = new_layout(name="dev", node_count=3, first_port=free_range(4))
+    made = new_layout(name="dev", node_count=3, first_port=free_first_port(4))
     made.directory.mkdir(parents=True)
     return made
 

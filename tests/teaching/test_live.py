@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from raftkafka.cluster.ports import free_range
 from raftkafka.teaching import live
 from raftkafka.teaching.course import course
 from raftkafka.teaching.expressions import fill
 from raftkafka.teaching.lessons import Lesson, LessonError
+from tests.ports import free_first_port
 
 LESSONS = [lesson for lesson in course() if lesson.live]
 LIVE = [
@@ -25,7 +25,7 @@ def test_live_part_runs_on_real_brokers(lesson: Lesson, tmp_path: Path, monkeypa
     monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path))
     output: list[str] = []
     try:
-        values = live.run_commands(lesson.live, output.append, port=free_range(3))
+        values = live.run_commands(lesson.live, output.append, port=free_first_port(3))
     finally:
         live.clean()
     assert sum(each.startswith("$ raftkafka ") for each in output) == sum(not line.startswith(("> ", "check ")) for line in lesson.live)

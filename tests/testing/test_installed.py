@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.real_cluster import free_first_port
+from tests.ports import free_first_port
 
 pytestmark = [pytest.mark.slow, pytest.mark.cluster, pytest.mark.long]
 

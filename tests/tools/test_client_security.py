@@ -28,13 +28,13 @@ from raftkafka.client.security import ClientSecurity, SecurityError
 from raftkafka.cluster import systems
 from raftkafka.cluster.certificates import LOCAL_HOSTS, CertificateAuthority
 from raftkafka.cluster.layout import NodeLayout
-from raftkafka.cluster.ports import free_range
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.security.jaas import module_of
 from raftkafka.tools.command_line.properties_file import librdkafka_settings, read_untrimmed_properties
 from raftkafka.tools.errors import ToolError
 from tests.cluster import secured_system
 from tests.cluster.secured_system import ADMIN, PASSWORDS
+from tests.ports import free_first_port
 from tests.tools.compare import run_ours
 
 AUTHORITY = CertificateAuthority.make("clients")
@@ -107,7 +107,7 @@ def tokens_of(settings: Mapping[str, str]) -> TokenSource:
 
 @pytest.mark.slow
 def test_a_token_request_is_retried_and_does_not_send_loopback_to_a_proxy(issuer: Issuer, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("https_proxy", f"http://127.0.0.1:{free_range(1)}")
+    monkeypatch.setenv("https_proxy", f"http://127.0.0.1:{free_first_port(1)}")
     monkeypatch.setenv("no_proxy", "")
     issuer.responses.append((503, b""))
     more = {"sasl.oauthbearer.client.credentials.client.secret": "a&b", "sasl.oauthbearer.header.urlencode": "true"}

@@ -15,7 +15,7 @@ import attrs
 
 from raftkafka.cluster.waiting import wait_until
 from tests import balancing
-from tests.cluster.real_cluster import free_first_port
+from tests.ports import free_first_port
 from tests.tutorials.page import Command, FileStep, Picture, Step
 
 PATIENCE_S = 180

@@ -17,6 +17,7 @@ from raftkafka.cluster.advertising import listening_host
 from raftkafka.cluster.layout import HOST, ClusterError, NodeLayout
 from raftkafka.cluster.node_files import settings_of, write_settings
 from raftkafka.cluster.nodes import Nodes
+from raftkafka.cluster.ports import may_choose
 from raftkafka.cluster.process_table import owner_of
 
 _OTHER_FIRST_PORTS = range(13_000, 22_000, 50)
@@ -77,7 +78,7 @@ def _take_ports(cluster: Nodes, count: int, *, bound_host: str, first_port: int 
         return ports
     after_the_nodes = cluster.layout.nodes[-1].port + 1
     others = random.SystemRandom().sample(_OTHER_FIRST_PORTS, len(_OTHER_FIRST_PORTS))
-    for candidate in (after_the_nodes, *others):
+    for candidate in (after_the_nodes, *filter(may_choose, others)):
         ports = range(candidate, candidate + count)
         if cluster.ports.take(*ports, host=bound_host):
             return ports

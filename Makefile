@@ -68,9 +68,9 @@ $(VENV)/.dev: pyproject.toml requirements.lock scripts/setup
 ##@ Run a local cluster
 
 .PHONY: cluster cluster-status cluster-down cluster-clean
-cluster: $(VENV)/.runtime ## start a cluster and show its status | NODES=3 PORT=9092 NAME=dev ADVERTISE=host | SECURE=1 (TLS and SASL) CONSOLE=0 (no web console) | LIKE_KAFKA=1 (slow failover) SET="key=value ..."
+cluster: $(VENV)/.runtime ## start a cluster and show its status | NODES=3 PORT=9092 NAME=dev ADVERTISE=host | SECURE=1 (TLS and SASL) CONSOLE=0 (no web console) | LIKE_KAFKA=1 (slow failover) SET="key=value ..." | RACKS=a,b,c (for fetching from followers)
 	@$(CLUSTER) up $(NAMED) $(call option,NODES,--nodes) $(call option,PORT,--port) $(console_option) \
-		$(call option,ADVERTISE,--advertise) $(call flag,SECURE,--secure) $(like_kafka_option) $(set_options)
+		$(call option,ADVERTISE,--advertise) $(call flag,SECURE,--secure) $(call option,RACKS,--racks) $(like_kafka_option) $(set_options)
 
 cluster-status: $(VENV)/.runtime ## show the nodes, the quorum, leaders and ISRs | WATCH=1 (refresh interval in seconds) | ALL=1 (list every partition)
 	@$(CLUSTER) status $(NAMED) $(watch_option) $(call lenient_flag,ALL,--all)

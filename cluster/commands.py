@@ -71,7 +71,7 @@ from raftkafka.cluster.repair import (
 )
 from raftkafka.cluster.securing import allow_user, is_secured
 from raftkafka.cluster.start_checks import require_usable_files
-from raftkafka.cluster.stored_settings import with_settings
+from raftkafka.cluster.stored_settings import with_racks, with_settings, write_racks
 
 START_TIMEOUT_S = 60.0
 FAULTED_TIMEOUT_S = 10.0
@@ -89,6 +89,7 @@ def up(
     before_start: Callable[[ClusterLayout], None] = lambda layout: None,
     like_kafka: bool | None = None,
     settings: Mapping[str, str] | None = None,
+    racks: str | None = None,
     any_port: bool = False,
 ) -> None:
     """Starts every stopped node, waits until all brokers are unfenced, and prints the cluster. Optionally starts the console.
@@ -96,8 +97,8 @@ def up(
     `advertised_host` is the name by which remote clients reach this host. None keeps the current value. `secured` enables TLS, SASL and
     ACLs in a new cluster. An existing cluster keeps its security config.
 
-    `before_start` may add files to the cluster's directory. It also keeps `like_kafka` and `settings` for later starts. With `any_port`,
-    a new cluster takes other ports whenever the default ones are in use.
+    `before_start` may add files to the cluster's directory. The cluster keeps `like_kafka`, `settings` and `racks` for later starts. With
+    `any_port`, a new cluster takes other ports whenever the default ones are in use.
     """
     if advertised_host:
         advertised_host = checked_host(advertised_host)
@@ -120,7 +121,10 @@ def up(
                     f"cluster {name} already exists as a plaintext cluster. `{advise(name, 'secure')}` secures it without downtime."
                 )
             layout = attrs.evolve(layout, secured=True)
+        layout = with_racks(layout, racks, settings=settings or {})
         layout = with_settings(layout, settings or {}, like_kafka=like_kafka)
+        if racks is not None:
+            write_racks(layout)
         if advertised_host is not None:
             layout = attrs.evolve(layout, advertised_host=advertised_host)
         stopped = [node.node_id for node in layout.nodes if process_state(node) is ProcessState.STOPPED]

@@ -160,6 +160,8 @@ class ClusterLayout:
     """The name by which remote clients reach this host. It is empty if the cluster serves only local clients."""
     settings: Mapping[str, str] = attrs.field(factory=dict)
     """The broker configs from `--set` and `--like-kafka`, which every new node gets."""
+    racks: tuple[str, ...] = ()
+    """The racks from `--racks`, which the nodes get in turn."""
     secured: bool = False
     """Whether nodes must be secured although their files do not say so, because those are not written yet or were deleted."""
 
@@ -280,6 +282,7 @@ def _layout_from(stored: dict[str, Any], name: str, directory: Path) -> ClusterL
         first_voters={int(node_id): str(text) for node_id, text in stored.get("first_voters", {}).items()},
         advertised_host=str(stored.get("advertised_host", "")),
         settings={str(key): str(value) for key, value in stored.get("settings", {}).items()},
+        racks=tuple(map(str, stored.get("racks", ()))),
         secured=bool(stored.get("secured", False)),
     )
 
@@ -375,6 +378,7 @@ def save_layout(layout: ClusterLayout) -> None:
         "next_id": layout.next_id,
         "advertised_host": layout.advertised_host,
         "settings": layout.settings,
+        "racks": layout.racks,
         "secured": layout.secured,
         "nodes": [
             {

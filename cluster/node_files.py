@@ -28,6 +28,7 @@ from raftkafka.base.java_properties import read_properties_text
 from raftkafka.base.text_files import UnreadableText, without_bom
 from raftkafka.broker.config.properties import PropertiesError, parse_properties, path_value, split_paths
 from raftkafka.cluster.layout import HOST, ClusterError, ClusterLayout, NodeLayout
+from raftkafka.cluster.racks import rack_settings
 from raftkafka.cluster.securing import LISTENER as SECURED_LISTENER
 from raftkafka.cluster.securing import file_value, is_secured, node_settings, trusts_own_authority, write_certificate
 from raftkafka.cluster.settings import escaped
@@ -103,7 +104,8 @@ def write_node_files(layout: ClusterLayout, node: NodeLayout) -> None:
         _format(layout, node)
     if not node.properties_path.exists():
         text = server_properties(layout, node).encode(errors="surrogateescape")
-        write_atomically(node.properties_path, _with_settings(text, layout.settings))
+        settings = {**layout.settings, **rack_settings(layout.racks, node.node_id, layout.settings)}
+        write_atomically(node.properties_path, _with_settings(text, settings))
         return
     try:  # The file is edited as bytes, which preserves the user's comments in any encoding.
         before = without_bom(node.properties_path.read_bytes())

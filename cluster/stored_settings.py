@@ -1,4 +1,4 @@
-"""Stores the `--set` and `--like-kafka` options of `cluster up`, so that restarted and added nodes keep them.
+"""Stores the `--set`, `--like-kafka` and `--racks` options of `cluster up`, so that restarted and added nodes keep them.
 
 Invariants
 - The options change only while all nodes are stopped. Nodes with different session timeouts would fence each other in a rolling restart.
@@ -15,6 +15,7 @@ from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, save_layout
 from raftkafka.cluster.node_files import settings_of, write_settings
 from raftkafka.cluster.processes import ProcessState, process_state
+from raftkafka.cluster.racks import checked_racks, rack_settings
 from raftkafka.cluster.settings import broker_settings, check_settings, is_like_kafka, mode_settings
 
 _MIN_ISR_KEY = "min.insync.replicas"
@@ -37,14 +38,37 @@ def with_settings(layout: ClusterLayout, given: Mapping[str, str], *, like_kafka
             f"`kafka-configs --bootstrap-server {layout.nodes[0].address} --alter --broker-defaults --add-config "
             f"{_MIN_ISR_KEY}={changed[_MIN_ISR_KEY]}`."
         )
-    if changed and any(process_state(node) is not ProcessState.STOPPED for node in layout.nodes):
-        raise ClusterError(
-            f"cluster {layout.name} is running with another value of {', '.join(changed)}. "
-            f"Stop it with `{advise(layout.name, 'cluster-down')}`, which keeps its data, and repeat this command."
-        )
+    if changed:
+        _require_stopped(layout, f"another value of {', '.join(changed)}")
     layout = attrs.evolve(layout, settings={**layout.settings, **wanted})
     if changed and written:
         save_layout(layout)  # It is saved first, because a repeated command compares the options with the nodes' files.
         for node in written:
             write_settings(node, changed)
     return layout
+
+
+def with_racks(layout: ClusterLayout, given: str | None, *, settings: Mapping[str, str]) -> ClusterLayout:
+    """Returns the layout with these racks. None keeps the current ones. `settings` are those that the same command sets.
+
+    It changes no file, because the other options may still be invalid. `write_racks` does that.
+    """
+    racks = checked_racks(layout.racks if given is None else given, {**layout.settings, **settings})
+    if racks != layout.racks:
+        _require_stopped(layout, "other racks")
+    return attrs.evolve(layout, racks=racks)
+
+
+def write_racks(layout: ClusterLayout) -> None:
+    """Puts the racks into the existing `server.properties` of the nodes that are stopped."""
+    for node in layout.nodes:
+        if node.properties_path.exists() and process_state(node) is ProcessState.STOPPED:
+            write_settings(node, rack_settings(layout.racks, node.node_id, layout.settings))
+
+
+def _require_stopped(layout: ClusterLayout, difference: str) -> None:
+    if any(process_state(node) is not ProcessState.STOPPED for node in layout.nodes):
+        raise ClusterError(
+            f"cluster {layout.name} is running with {difference}. "
+            f"Stop it with `{advise(layout.name, 'cluster-down')}`, which keeps its data, and repeat this command."
+        )

@@ -14,7 +14,7 @@ import click
 from raftkafka.base.advice import suggested_command
 from raftkafka.cli.help_sections import SectionedGroup
 from raftkafka.cli.interrupts import on_interrupt
-from raftkafka.cli.setting_options import LIKE_KAFKA_HELP, set_option
+from raftkafka.cli.setting_options import LIKE_KAFKA_HELP, racks_option, set_option
 from raftkafka.cluster import commands as cluster
 from raftkafka.cluster.hints import unusable
 from raftkafka.cluster.layout import ClusterError
@@ -126,6 +126,7 @@ def cluster_group() -> None:
 )
 @click.option("--secure", "secured", is_flag=True, help="Create a secured cluster, which requires TLS and SASL authentication.")
 @click.option("--like-kafka/--no-like-kafka", default=None, help=LIKE_KAFKA_HELP)
+@racks_option
 @set_option
 @repeatable
 def up(
@@ -136,11 +137,12 @@ def up(
     advertised_host: str | None,
     secured: bool,
     like_kafka: bool | None,
+    racks: str | None,
     settings: dict[str, str],
 ) -> None:
     """Start a cluster and wait until every broker is unfenced.
 
-    The cluster keeps --like-kafka and --set for later starts. Stop it before you change them.
+    The cluster keeps --like-kafka, --racks and --set for later starts. Stop it before you change them.
     """
     cluster.up(
         name=name,
@@ -150,6 +152,7 @@ def up(
         advertised_host=advertised_host,
         secured=secured,
         like_kafka=like_kafka,
+        racks=racks,
         settings=settings,
     )
 

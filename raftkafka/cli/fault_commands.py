@@ -8,7 +8,7 @@ import click
 
 from raftkafka.cli.cluster_commands import name_option, reports_errors
 from raftkafka.cli.fault_options import fault_list, plan_text, print_notices
-from raftkafka.cli.setting_options import like_kafka_option, set_option
+from raftkafka.cli.setting_options import like_kafka_option, racks_option, set_option
 from raftkafka.cluster.layout import DEFAULT_NODES, MAX_NODES
 from raftkafka.cluster.repair import current_layout
 
@@ -74,11 +74,19 @@ def inject(name: str, words: tuple[str, ...], time_s: float | None, plan_file: s
 @click.option("--secure", is_flag=True, help="Require TLS and SASL authentication.")
 @click.option("--record", is_flag=True, help="Record a trace, which the API returns as a web page.")
 @like_kafka_option
+@racks_option
 @set_option
 @click.option("--parent-pid", type=click.IntRange(1, (1 << 31) - 1), help="Exit with this process instead of the parent.")
 @reports_errors
 def disposable(
-    with_api: bool, nodes: int, secure: bool, record: bool, like_kafka: bool, settings: dict[str, str], parent_pid: int | None
+    with_api: bool,
+    nodes: int,
+    secure: bool,
+    record: bool,
+    like_kafka: bool,
+    racks: str | None,
+    settings: dict[str, str],
+    parent_pid: int | None,
 ) -> None:
     """Start a temporary cluster for tests in any language.
 
@@ -89,5 +97,7 @@ def disposable(
     from raftkafka.testing.cluster import Cluster
     from raftkafka.testing.http_api.disposable import run_disposable
 
-    cluster = Cluster(nodes=nodes, settings=settings, secure=secure, record=record, like_kafka=like_kafka)
+    cluster = Cluster(
+        nodes=nodes, settings=settings, secure=secure, record=record, like_kafka=like_kafka, racks=() if racks is None else racks
+    )
     run_disposable(cluster, with_api=with_api, parent_pid=parent_pid, output=click.echo)

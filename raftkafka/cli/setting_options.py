@@ -1,4 +1,4 @@
-"""The options `--like-kafka` and `--set`, for every command that starts a cluster."""
+"""The options `--like-kafka`, `--racks` and `--set`, for every command that starts a cluster."""
 
 from __future__ import annotations
 
@@ -25,6 +25,11 @@ def _pairs(_context: click.Context, _parameter: click.Parameter, texts: Sequence
 
 
 like_kafka_option = click.option("--like-kafka", is_flag=True, help=LIKE_KAFKA_HELP)
+racks_option = click.option(
+    "--racks",
+    metavar="A,B,...",
+    help="Put the nodes into these racks in turn. A consumer with client.rack then fetches from a replica in its rack.",
+)
 set_option = click.option(
     "--set",
     "settings",

@@ -18,6 +18,7 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from raftkafka.base import log_files
 from raftkafka.cluster.layout import ClusterError
+from raftkafka.cluster.racks import checked_racks
 from raftkafka.cluster.settings import broker_settings
 from raftkafka.operating_system import WINDOWS_MESSAGE, is_windows
 from raftkafka.testing.client_settings import ClientSettings
@@ -43,6 +44,7 @@ class Cluster:
     - `secure` enables TLS, SASL and ACLs.
     - `record` records the nodes' messages and replica states, so that `write_trace` can write them as a web page.
     - `like_kafka` gives the cluster Apache Kafka's timeouts and behaviour in failures.
+    - `racks` names the racks that the nodes get in turn. A consumer with `client.rack` then fetches from a replica in its rack.
     """
 
     def __init__(
@@ -53,9 +55,11 @@ class Cluster:
         secure: bool = False,
         record: bool = False,
         like_kafka: bool = False,
+        racks: Sequence[str] = (),
     ) -> None:
         entries = broker_settings(_as_text(settings), like_kafka=like_kafka)
-        self._options = {"node_count": nodes, "settings": entries, "secure": secure, "record": record}
+        rack_names = list(checked_racks(racks, entries))
+        self._options = {"node_count": nodes, "settings": entries, "secure": secure, "record": record, "racks": rack_names}
         self._supervisor: SupervisorClient | None = None
         self._log_paths: dict[int, Path] = {}
         self._clients: dict[str, ClientSettings] = {}

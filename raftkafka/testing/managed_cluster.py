@@ -64,7 +64,7 @@ class ManagedCluster:
 
     # --- lifecycle
 
-    def open(self, *, node_count: int, settings: Mapping[str, str], secure: bool, record: bool) -> dict[str, Any]:
+    def open(self, *, node_count: int, settings: Mapping[str, str], secure: bool, record: bool, racks: Sequence[str]) -> dict[str, Any]:
         """Starts the cluster, and returns the paths of its logs and the settings of its clients."""
         sweep()
         with self._lock:
@@ -72,6 +72,7 @@ class ManagedCluster:
             scratch = self._resources.enter_context(contextlib.closing(Scratch()))
             ports = self._resources.enter_context(Reservation())
             layout = with_http_ports(temporary_layout(scratch.path, node_count, ports))
+            layout = attrs.evolve(layout, racks=tuple(racks))
             clients = write_cluster_files(layout, settings=settings, secure=secure)
             nodes = self._nodes = Nodes(layout, ports, launch=server.launch, control_sockets=ControlSockets())
             self._resources.callback(nodes.close)

@@ -102,6 +102,7 @@ class Nodes:
     """Called when nodes are now `up`, `paused` or `down`."""
     _lock: threading.Lock = attrs.field(factory=threading.Lock, init=False)
     """Held while a process is created, so that `close` misses none."""
+    _moved_listeners: Mapping[int, Mapping[str, str]] = attrs.field(factory=dict, init=False)
     _is_closed: bool = attrs.field(default=False, init=False)
 
     @property
@@ -153,7 +154,14 @@ class Nodes:
             for node in map(self.node, stopped):
                 write_node_files(self.layout, node)
                 with self.control_sockets.opened(node.node_id) if self.control_sockets else contextlib.nullcontext() as descriptor:
-                    pid = start_process(node, ports=self.ports, control_socket=descriptor, launch=launch, foreign=self.foreign_command)
+                    pid = start_process(
+                        node,
+                        ports=self.ports,
+                        control_socket=descriptor,
+                        launch=launch,
+                        foreign=self.foreign_command,
+                        overrides=self._moved_listeners.get(node.node_id),
+                    )
                 self.on_launch(pid)
         self.on_state(stopped, "up")
 
@@ -211,6 +219,7 @@ class Nodes:
 
         With control sockets, it returns when the running nodes have applied the change.
         """
+        self._moved_listeners = after.moved_listeners
         if self.network is not None:
             self.network.shape(cuts=after.cuts, delays_ms=after.delays_ms)
             return

@@ -13,7 +13,7 @@ import os
 import re
 import shutil
 import signal
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Protocol
 
@@ -68,10 +68,15 @@ def config_overrides(node: NodeLayout) -> dict[str, str]:
     return overrides
 
 
-def listener_addresses(node: NodeLayout) -> list[Address]:
+def effective_settings(node: NodeLayout) -> dict[str, str]:
+    """Returns the configs of a node's file and of its command line."""
+    return {**settings_of(node), **config_overrides(node)}
+
+
+def listener_addresses(node: NodeLayout, overrides: Mapping[str, str] | None = None) -> list[Address]:
     """Returns the IP addresses and ports of a node's listeners."""
     found = []
-    for host, port in _hosts_and_ports({**settings_of(node), **config_overrides(node)}.get("listeners", "")):
+    for host, port in _hosts_and_ports({**effective_settings(node), **(overrides or {})}.get("listeners", "")):
         with contextlib.suppress(OSError, UnicodeError):  # The node reports an unknown host name.
             found.append((address_to_bind(host, port)[1][0], port))
     return found
@@ -91,9 +96,13 @@ def _hosts_and_ports(text: str) -> Iterator[Address]:
             yield host.strip("[]"), int(port)
 
 
-def broker_command(node: NodeLayout) -> list[str]:
+def _override_options(overrides: Mapping[str, str]) -> list[str]:
+    return [word for key, value in overrides.items() for word in ("--override", f"{key}={value}")]
+
+
+def broker_command(node: NodeLayout, overrides: Mapping[str, str] | None = None) -> list[str]:
     """Returns the command line of a node."""
-    options = [word for key, value in config_overrides(node).items() for word in ("--override", f"{key}={value}")]
+    options = _override_options({**config_overrides(node), **(overrides or {})})
     solutions = node.directory.parent / LAB_SOLUTIONS_FILE
     if solutions.exists():
         options.append(f"--lab-solutions={solutions}")
@@ -138,16 +147,20 @@ def start_process(
     control_socket: int | None = None,
     launch: Launch = launch_program,
     foreign: ForeignCommand | None = None,
+    overrides: Mapping[str, str] | None = None,
 ) -> int:
     """Starts a node's process in the background, appends its output to its log file, and returns the pid.
 
     The node inherits its listening sockets, which are reserved now unless `ports` has them. A node that is given a control socket exits
-    when the other end of that socket closes.
+    when the other end of that socket closes. `overrides` replace configs for this start only.
     """
-    command = [*broker_command(node), f"--log-file={node.log_path}"] if foreign is None else foreign(node.properties_path)
+    if foreign is None:
+        command = [*broker_command(node, overrides), f"--log-file={node.log_path}"]
+    else:
+        command = [*foreign(node.properties_path), *_override_options(overrides or {})]
     with contextlib.ExitStack() as stack:
         ports = ports or stack.enter_context(Reservation())
-        addresses, http_addresses = listener_addresses(node), _http_addresses(node)
+        addresses, http_addresses = listener_addresses(node, overrides), _http_addresses(node)
         ports.require(node, addresses)
         for host, port in http_addresses:
             ports.take(port, host=host)  # If it is in use, the node runs without HTTP and keeps trying.

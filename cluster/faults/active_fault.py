@@ -58,6 +58,8 @@ class FaultRecord:
     """How it differed from its announcement. `text` is then corrected too."""
     missed: str = ""
     """The step of an instance's work that it was aimed at in vain."""
+    shortfall: str = ""
+    """Why it has not tested what it is meant to test, as a clause."""
     began_s: float = 0.0
     due_s: float | None = None
     """When the fault was told to end."""
@@ -75,6 +77,7 @@ class FaultRecord:
     def outcome(self) -> str:
         """The log line for the end of the fault."""
         deviation = f"; it happened {self.deviation}" if self.deviation else ""
+        deviation += f"; {self.shortfall}" if self.shortfall else ""
         if self.ended_s is None or self.recovered_s is None:
             return f"{self.kind}: removed; recovery was not observed{deviation}"
         return f"{self.kind}: over; recovered {self.recovered_s - self.ended_s:.1f} s after it was removed{deviation}"
@@ -172,7 +175,7 @@ class ActiveFault:
             self.undo,
             resume=self.undo.resume | conditions.paused,
             start=self.undo.start | conditions.down,
-            restart=self.undo.restart | set(conditions.free_bytes),
+            restart=self.undo.restart | set(conditions.free_bytes) | set(conditions.moved_listeners),
         )
         # Rules need no record, because they exist only in nodes that exit together with this process.
         if undo != self.undo or (self.entry is None and attrs.evolve(conditions, rules={}) != Conditions()):

@@ -40,16 +40,23 @@ class Conditions:
     free_bytes: Mapping[int, int] = attrs.field(factory=dict)
     clock_offsets_ms: Mapping[int, int] = attrs.field(factory=dict)
     rules: Mapping[int, ResponseRule] = attrs.field(factory=dict)
+    moved_listeners: Mapping[int, Mapping[str, str]] = attrs.field(factory=dict)
+    """The configs that give a node other ports whenever the injector starts it. No file has them, so any other start undoes the fault."""
 
     @property
     def hinders_recovery(self) -> bool:
         """Whether some node may be unable to serve or to rejoin an ISR while these conditions last."""
-        return bool(self.down or self.paused or self.cuts or self.free_bytes)
+        return bool(self.down or self.paused or self.cuts or self.free_bytes or self.moved_listeners)
+
+    @property
+    def absent(self) -> frozenset[int]:
+        """The nodes that may not respond at their usual address."""
+        return self.down | self.paused | set(self.moved_listeners)
 
     @property
     def silent(self) -> frozenset[int]:
-        """The nodes that do not respond to clients."""
-        return self.down | self.paused | {sender for sender, receiver in self.cuts if receiver == CLIENTS}
+        """The nodes that do not respond to clients at their usual address."""
+        return self.absent | {sender for sender, receiver in self.cuts if receiver == CLIENTS}
 
 
 def combined(parts: Sequence[Conditions]) -> Conditions:
@@ -65,6 +72,7 @@ def combined(parts: Sequence[Conditions]) -> Conditions:
         free_bytes=_merged((each.free_bytes for each in parts), min),
         clock_offsets_ms=_merged((each.clock_offsets_ms for each in parts), lambda one, other: one + other),
         rules={number: rule for each in parts for number, rule in each.rules.items()},
+        moved_listeners={node_id: configs for each in parts for node_id, configs in each.moved_listeners.items()},
     )
 
 

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 import attrs
 
-from raftkafka.cluster.faults import leadership_faults, network_faults, process_faults  # noqa: F401  (they register the actions)
+from raftkafka.cluster.faults import leadership_faults, metadata_faults, network_faults, process_faults  # noqa: F401  (they register the actions)
 from raftkafka.cluster.faults.active_fault import ACTIONS, POLL_S, ActiveFault, FaultRecord
 from raftkafka.cluster.faults.conditions import CLIENTS, Conditions, combined
 from raftkafka.cluster.faults.journal import Journal
@@ -183,7 +183,7 @@ class Injector:
     def silent(self) -> frozenset[int]:
         """The nodes that a fault keeps from responding to this process. A temporary cluster exempts it from the faults of clients."""
         conditions = self.conditions
-        return conditions.down | conditions.paused if Needs.CONTROL_SOCKET in self.nodes.supports else conditions.silent
+        return conditions.absent if Needs.CONTROL_SOCKET in self.nodes.supports else conditions.silent
 
     def responsive_nodes(self) -> list[NodeLayout]:
         """Returns the nodes that can be expected to respond. Those with the most cut links come last, because their metadata is stale."""

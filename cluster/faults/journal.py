@@ -64,7 +64,7 @@ class Undo:
     start: frozenset[int] = frozenset()
     """The nodes that the fault kills or stops."""
     restart: frozenset[int] = frozenset()
-    """The nodes that may keep running with an offline log directory."""
+    """The nodes that may keep running with an offline log directory, or on other ports."""
     claimed: frozenset[TopicPartition] = frozenset()
     """The partitions whose replicas no other fault may change."""
     replicas: tuple[OriginalReplicas, ...] = ()

@@ -27,6 +27,31 @@ SCENARIOS: Mapping[str, Scenario] = {
         "a partition leader is isolated from the other nodes, but not from clients", "1000 ms +5000 isolate leader"
     ),
     "leader-flapping": Scenario("the leaders of all partitions change three times a second", "1000 ms +5000 flap-leader all"),
+    "leaderless-partitions": Scenario(
+        "a partition, and then a whole topic, has no leader while the brokers respond",
+        """
+        1000 ms +5000 offline-partition leader
+        8000 ms +5000 offline-topic leader
+        """,
+    ),
+    "metadata-lag": Scenario(
+        "a broker responds with outdated leaders, and then as if the topics did not exist",
+        """
+        1000 ms +4000 stale-metadata follower
+        7000 ms +3000 incomplete-metadata any
+        """,
+    ),
+    "new-address": Scenario("a leader returns with the same id on another port, and later on its own", "1000 ms +10000 change-port leader"),
+    "follower-loss": Scenario(
+        "a follower restarts, and then a follower loses its replica to a reassignment",
+        """
+        1000 ms +3000 stop follower
+        6000 ms +3000 reassign-follower follower
+        """,
+    ),
+    "log-truncation": Scenario(
+        "an unclean election loses records, and the log grows again before consumers return", "1000 ms +20000 truncate-and-regrow leader"
+    ),
     "controller-crash": Scenario("the active controller crashes, and returns", "1000 ms +4000 kill controller"),
     "coordinator-crash": Scenario(
         "a group coordinator crashes, and then a transaction coordinator if there is one",

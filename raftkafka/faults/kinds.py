@@ -95,7 +95,7 @@ class Kind:
     isolates_node: bool = False
     """Whether a node returns with its old state, and may have been replaced as a leader without knowing it."""
     moves_leaders: bool = False
-    """Whether it moves partition leaders with admin requests, while every node stays healthy."""
+    """Whether it moves partition leaders or replicas with admin requests, while every node stays healthy."""
     loses_records: bool = False
     """Whether a replica may be missing records afterwards that it has acknowledged."""
     breaks_files: bool = False
@@ -122,7 +122,7 @@ class Kind:
     @property
     def alters_responses(self) -> bool:
         """Whether it only changes the responses to some requests."""
-        return self.needs is Needs.CONTROL_SOCKET
+        return self.needs is Needs.CONTROL_SOCKET and self.targets_clients
 
     @property
     def targets_clients(self) -> bool:
@@ -184,6 +184,7 @@ _refusal = partial(Kind, only=_SIMULATOR, amount=_PORT, min_nodes=2, is_lasting=
 _crash = partial(Kind, exit=Exit.UNCLEAN)
 _isolation = partial(Kind, min_nodes=2, needs_detection=True, isolates_node=True)
 _offline = partial(Kind, target="leader", duration_s=(3, 8), only=_REAL, exit=Exit.GRACEFUL, disrupts_clients=True)
+_on_metadata = partial(Kind, duration_s=(3, 6), only=_REAL, needs=Needs.CONTROL_SOCKET, disrupts_clients=True)
 _on_clients = partial(Kind, only=_REAL, needs=_FILE, disrupts_clients=True)
 
 _TABLE = {
@@ -260,6 +261,9 @@ _TABLE = {
             is_lasting=True,
         ),
         "reassign": _on_partitions("move a partition off its leader, and later back", duration_s=(2, 6)),
+        "reassign-follower": Kind(
+            "move a follower's replica off its broker, and later back", "follower", (2, 6), only=_REAL, moves_leaders=True
+        ),
         "offline-partition": _offline("leave a partition without a leader, while the other brokers respond"),
         "offline-topic": _offline("leave all partitions of a topic without a leader, while the other brokers respond"),
         "unclean-election": _crash(
@@ -270,7 +274,33 @@ _TABLE = {
             amount=_ms(2_000, high=HOUR_MS),
             loses_records=True,
         ),
+        "truncate-and-regrow": _crash(
+            "an unclean election, after which consumers can fetch only when the log has grown past its former end",
+            "leader",
+            (15, 20),
+            only=_REAL,
+            amount=_ms(2_000, high=HOUR_MS),
+            needs=Needs.CONTROL_SOCKET,
+            loses_records=True,
+        ),
         "election-timeout": Kind("let the Raft election timer of a node expire now; a leader has none", only=_SIMULATOR),
+    },
+    "Metadata and addresses": {
+        "stale-metadata": _on_metadata(
+            "elect new leaders, and this much later make the clients ask a broker that still names the old ones",
+            "follower",
+            amount=_ms(1_000),
+            moves_leaders=True,
+        ),
+        "incomplete-metadata": _on_metadata("make the clients ask a broker that responds as if topics did not exist", options=("topic",)),
+        "change-port": Kind(
+            "restart a broker gracefully on other ports, with its id and its leaderships, and later on its own ports again",
+            "leader",
+            (8, 15),
+            only=_REAL,
+            exit=Exit.GRACEFUL,
+            disrupts_clients=True,
+        ),
     },
     "Disks and clocks": {
         "wipe": _crash(

@@ -22,7 +22,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import attrs
 
@@ -69,6 +69,10 @@ class FaultRule:
     """Whether the node executes the request even though the client gets an error or no response."""
     parks: bool = False
     """Whether the node keeps the request, and the later ones of its connection, unread until the rule is removed."""
+    stale_partitions: Sequence[Sequence[Any]] = ()
+    """What Metadata responses say about these partitions: the topic, the index, the leader, its epoch, the replicas and the ISR."""
+    hidden_topics: Sequence[str] = ()
+    """The topics that do not exist according to Metadata responses."""
     tally: str
     """The path of a counter file that all nodes share. Each matching request appends one byte."""
 
@@ -161,7 +165,8 @@ class FaultInjectingNode(NodeWrapper):
             if lost or errors:
                 self._effects.append(CloseConnection(conn, LOST))
             return
-        late_ms, alter = sum(rule.late_ms for rule in rules), partial(request.response_with, errors) if errors else None
+        late_ms = sum(rule.late_ms for rule in rules)
+        alter = partial(request.response_with, errors) if errors else _metadata_change(rules, request)
         self._held.append(_HeldResponse(connection=conn, gate=gate, response=response, late_ms=late_ms, lost=lost, alter=alter))
 
     def _errors(self, rules: Sequence[FaultRule], request: ClientRequest) -> tuple[dict[TopicKey, ErrorCode], set[TopicKey]]:
@@ -244,6 +249,17 @@ class FaultInjectingNode(NodeWrapper):
         self._broken.discard(conn)
         self._parked.pop(conn, None)
         self.node.connection_closed(conn, now_ms)
+
+
+def _metadata_change(rules: Sequence[FaultRule], request: ClientRequest) -> Callable[[Sequence[Buffer]], bytes] | None:
+    """Returns the function that makes a Metadata response outdated or incomplete, if a rule asks for that."""
+    from raftkafka.server.injected_metadata import altered_metadata
+
+    stale_partitions = [partition for rule in rules for partition in rule.stale_partitions]
+    hidden_topics = {topic for rule in rules for topic in rule.hidden_topics}
+    if not stale_partitions and not hidden_topics:
+        return None
+    return partial(altered_metadata, request, stale_partitions=stale_partitions, hidden_topics=hidden_topics)
 
 
 def _open(gate: ResponseSlot) -> None:

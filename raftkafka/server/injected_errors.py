@@ -77,15 +77,20 @@ class ClientRequest:
         """Returns the response that makes a consumer send a full fetch."""
         return encode_response(self.header, fetch.FetchResponse(error_code=ErrorCode.FETCH_SESSION_ID_NOT_FOUND))
 
+    def decoded(self, served: Sequence[Buffer]) -> Any:
+        """Decodes the node's response to this request."""
+        key, version = self.header.api_key, self.header.api_version
+        frame = memoryview(b"".join(served))[SIZE_BYTES:]
+        _, offset = read_response_header(frame, key, version)
+        response, _ = read_message(APIS[key].response, version, frame, offset)
+        return response
+
     def response_with(self, errors: Mapping[TopicKey, ErrorCode], served: Sequence[Buffer]) -> bytes:
         """Returns the node's response with errors in place of these parts. `served` is empty if the node got no request."""
         key, version = self.header.api_key, self.header.api_version
         if key not in (PRODUCE_KEY, FETCH_KEY):
             return encode_response(self.header, handler(key).error_response(self.body, ApiError(errors[WHOLE], "injected error"), version))
-        response: Any = APIS[key].response()
-        if served:
-            frame = memoryview(b"".join(served))[SIZE_BYTES:]
-            response, _ = read_message(type(response), version, frame, read_response_header(frame, key, version)[1])
+        response = self.decoded(served) if served else APIS[key].response()
         rejected: list[Any]
         if key == PRODUCE_KEY:
             rejected = [_produce_error(each, errors[_key_of(each)], response) for each in self.body.topic_data if _key_of(each) in errors]

@@ -1,0 +1,152 @@
+"""The faults after which a client's metadata is wrong: a broker responds with outdated or incomplete metadata, or has another address.
+
+A client asks for metadata only now and then, and asks any broker. So these faults reset the clients' connections, after which they ask, and
+the other brokers close the connection of a Metadata request, after which they ask the next one.
+"""
+
+from __future__ import annotations
+
+import random
+import time
+from collections.abc import Mapping
+
+import attrs
+
+from raftkafka.cluster.faults.active_fault import ACTIONS, ActiveFault
+from raftkafka.cluster.faults.conditions import CLIENTS, Conditions, ResponseRule
+from raftkafka.cluster.faults.network_faults import counter_file, extra_rule_id
+from raftkafka.cluster.faults.partition_changes import (
+    choose_successors,
+    claim,
+    elect,
+    followed_partitions,
+    holds_for_all,
+    partitions_text,
+    record_replicas,
+)
+from raftkafka.cluster.faults.process_faults import shut_down
+from raftkafka.cluster.faults.targets import Target, nodes_text
+from raftkafka.cluster.layout import ClusterError
+from raftkafka.cluster.ports import may_choose
+from raftkafka.cluster.processes import effective_settings, listener_addresses
+from raftkafka.faults import links
+from raftkafka.protocol.api_keys import ApiKey
+
+_OTHER_PORTS = range(22_200, 23_000)
+"""Few clusters have any of these ports, so the fault rarely takes that of a stopped node."""
+_LISTENER_KEYS = ("listeners", "advertised.listeners")
+
+
+@ACTIONS.register("stale-metadata")
+def stale_metadata(fault: ActiveFault) -> None:
+    """Gives new leaders to the partitions that the target follows. The target learns of that only when the fault ends."""
+    target = fault.target()
+    target = claim(fault, target, followed_partitions(fault, target.nodes))
+    successors = choose_successors(fault, target.partitions, among=fault.others(target.nodes))
+    fault.announce(f"elect new leaders of {partitions_text(list(successors))}, while {nodes_text(target.nodes)} names the old ones", target)
+    record_replicas(fault, target.partitions)
+    states = [(each.topic, each.partition, each.leader_id, each.leader_epoch, each.replicas, each.isr) for each in target.partitions]
+    rule = _metadata_rule(fault, target, stale_partitions=states)
+    fault.hold(Conditions(rules={fault.record.number: rule}))
+    elect(fault, target.partitions, successors)
+    # The clients first find the new leaders, so that the outdated response would take them backwards.
+    if not fault.cancelled.wait(fault.amount / 1000):
+        _make_clients_ask(fault, target, rule)
+
+
+@ACTIONS.register("incomplete-metadata")
+def incomplete_metadata(fault: ActiveFault) -> None:
+    """Hides the topic that the option names, or else all topics but the internal ones. No leader changes."""
+    target = fault.target()
+    named = fault.spec.requests.topic
+    existing = {each.topic for each in fault.view().partitions}
+    topics = sorted(topic for topic in existing if (topic == named if named else not topic.startswith("__")))
+    if not topics:
+        raise ClusterError(f"there is no topic {named}." if named else "there is no topic.")
+    subject = f"topic {topics[0]}" if len(topics) == 1 else f"{len(topics)} topics"
+    fault.announce(f"omit {subject} from the metadata of {target.text}", target)
+    _make_clients_ask(fault, target, _metadata_rule(fault, target, hidden_topics=topics))
+
+
+def _metadata_rule(fault: ActiveFault, target: Target, **effect: object) -> ResponseRule:
+    fields = {"api_key": int(ApiKey.METADATA), "listeners": fault.nodes.tested_listeners, "tally": str(counter_file(fault))}
+    return ResponseRule(nodes=frozenset(target.nodes), fields={**fields, **effect})
+
+
+def _make_clients_ask(fault: ActiveFault, target: Target, rule: ResponseRule) -> None:
+    """Sends the clients to the target for their metadata, until the fault ends."""
+    drop_fields = {"api_key": int(ApiKey.METADATA), "listeners": fault.nodes.tested_listeners, "lost": True}
+    drop = ResponseRule(nodes=frozenset(fault.others(target.nodes)), fields={**drop_fields, "tally": f"{counter_file(fault)}-dropped"})
+    rules = {fault.record.number: rule, extra_rule_id(fault, 1): drop}
+    fault.hold(Conditions(rules=rules))
+    # The entry outlasts the fault, because a node may reload its file only after a short fault has ended.
+    fault.lasting = Conditions(resets=dict.fromkeys(links.one_way(fault.nodes.node_ids, [CLIENTS]), time.time_ns() // 1000))
+    fault.hold(attrs.evolve(fault.lasting, rules=rules))
+    fault.wait()
+    if not counter_file(fault).exists():
+        fault.record.shortfall = f"no client asked {nodes_text(target.nodes)} for metadata"
+
+
+@ACTIONS.register("change-port")
+def change_port(fault: ActiveFault) -> None:
+    """The broker leads its partitions again at the new address, or else the clients would have no reason to connect to it."""
+    if len(fault.nodes.node_ids) < 3:
+        raise ClusterError("change-port needs three nodes, so that a controller is active while one of them is down.")
+    target = fault.target()
+    if len(target.nodes) > 1:
+        raise ClusterError(f"change-port moves one node, but the target is {target.text}.")
+    (node_id,) = target.nodes
+    if any(other.spec.kind == fault.spec.kind and other.record.began_s for other in fault.other_faults()):
+        raise ClusterError("another broker is changing its port.")
+    led = [each for each in fault.view().partitions if each.leader_id == node_id]
+    if led:
+        led = list(claim(fault, target, led).partitions)
+    new_ports = _reserve_new_ports(fault, node_id)
+    moves = ", ".join(f"{new_port} instead of {old_port}" for old_port, new_port in new_ports.items())
+    fault.announce(f"restart {target.text}, on port {moves}" if target.partitions else f"restart {target.text} on port {moves}", target)
+    record_replicas(fault, led)
+    shut_down(fault, [node_id])
+    try:
+        fault.hold(Conditions(moved_listeners={node_id: _listener_settings(fault, node_id, new_ports)}))
+        if led:
+            ids = [each.id for each in led]
+            fault.wait_until(lambda: holds_for_all(fault, ids, lambda now: node_id in now.isr), what=f"node {node_id} to catch up")
+            elect(fault, led, dict.fromkeys(ids, node_id))
+        fault.wait()
+    finally:
+        shut_down(fault, [node_id])
+
+
+def _reserve_new_ports(fault: ActiveFault, node_id: int) -> dict[int, int]:
+    """Returns the new port for each old one. Only the listeners that are advertised with their own port move, as a proxy would not follow.
+
+    If the cluster has listeners for the application under test, only those move.
+    """
+    node = fault.nodes.node(node_id)
+    settings = effective_settings(node)
+    hosts = {port: host for host, port in listener_addresses(node)}
+    own_ports = {port for each in fault.nodes.layout.nodes for _, port in listener_addresses(each)}
+    shuffled = random.SystemRandom().sample(_OTHER_PORTS, len(_OTHER_PORTS))
+    candidates = (port for port in shuffled if may_choose(port) and port not in own_ports)
+    new_ports = {}
+    for listener in settings.get("advertised.listeners", settings["listeners"]).split(","):
+        name = listener.strip().partition("://")[0]
+        old_port = int(listener.rpartition(":")[2])
+        is_tested = not fault.nodes.tested_listeners or name in fault.nodes.tested_listeners
+        if is_tested and old_port in hosts and old_port != node.controller_port:
+            new_port = next((port for port in candidates if fault.nodes.ports.take(port, host=hosts[old_port])), None)
+            if new_port is None:
+                raise ClusterError(f"there is no free port for node {node_id}.")
+            new_ports[old_port] = new_port
+    if not new_ports:
+        raise ClusterError(f"node {node_id} advertises no port on which it listens.")
+    return new_ports
+
+
+def _listener_settings(fault: ActiveFault, node_id: int, new_ports: Mapping[int, int]) -> dict[str, str]:
+    def moved(listener: str) -> str:
+        address, _, port = listener.strip().rpartition(":")
+        return f"{address}:{new_ports.get(int(port), port)}"
+
+    settings = effective_settings(fault.nodes.node(node_id))
+    return {key: ",".join(map(moved, settings[key].split(","))) for key in _LISTENER_KEYS if key in settings}

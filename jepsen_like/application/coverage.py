@@ -84,6 +84,7 @@ def _unnamed_topics(seen: Observations, traces: Traces) -> Iterator[str]:
 def _missed_faults(seen: Observations, tested: _Tested) -> Iterator[str]:
     for text in dict.fromkeys(seen.skipped_faults):
         yield f"A fault that was skipped: {text}"
+    yield from dict.fromkeys(f"The effect of {fault.kind}, because {fault.shortfall}." for fault in seen.faults if fault.shortfall)
     reached = {fault.aim for fault in seen.faults if not fault.missed}
     for moment in dict.fromkeys(fault.missed for fault in seen.faults):
         if moment and moment not in reached:

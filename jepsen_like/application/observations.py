@@ -280,6 +280,8 @@ class FaultSpan:
     """The step of the instance's work that it was aimed at."""
     missed: str = ""
     """The step of the instance's work that it was aimed at in vain."""
+    shortfall: str = ""
+    """Why it has not tested what it is meant to test, as a clause."""
 
 
 @attrs.define(kw_only=True)

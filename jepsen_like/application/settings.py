@@ -11,6 +11,7 @@ from jepsen_like.application.inputs.settings import Input
 from jepsen_like.application.outputs.settings import Outputs
 from jepsen_like.application.processes.control import Controls
 from jepsen_like.application.thresholds import START_TIMEOUT_S
+from raftkafka.faults.parser import ZONES
 
 
 @attrs.frozen(kw_only=True)
@@ -36,6 +37,10 @@ class Application:
     instances: int = 1
     may_crash: bool = False
     """Whether the default faults kill, restart and pause the instances."""
+    may_lose_data: bool = False
+    """Whether the default faults include an unclean election."""
+    racks: Sequence[str] = ZONES
+    """The racks that the nodes get in turn. Each instance is told one of them."""
     topics: Sequence[str] = ()
     """The topics to create, apart from the input and the output."""
     input: Input | None = None

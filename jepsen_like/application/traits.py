@@ -13,6 +13,7 @@ TRAIT_ORDER = (
     "idempotence",
     "transactions",
     "isolation level",
+    "rack",
     "group",
     "group protocol",
     "assignor",
@@ -33,6 +34,8 @@ def traits_of(api_key: int, request: Any) -> Iterator[tuple[str, str]]:
             yield "transactions", "on" if request.transactional_id else "off"
         case ApiKey.FETCH:
             yield "isolation level", "read_committed" if request.isolation_level else "read_uncommitted"
+            if request.rack_id:
+                yield "rack", request.rack_id
         case ApiKey.OFFSET_COMMIT | ApiKey.TXN_OFFSET_COMMIT:
             yield "group", request.group_id
         case ApiKey.JOIN_GROUP:

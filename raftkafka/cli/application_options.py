@@ -31,7 +31,20 @@ _FOR_BUILT_IN_CLIENTS = (
     "busy_loops",
 )
 _FAULT_CHOICES = ("faults", "plan_file", "scenario", "fault_interval_s", "overlap")
-_GENERAL = ("verify", "fail_on", "allow", "topics", "start_timeout", "outage", "catch_up", "seeds", "advertise", "port")
+_GENERAL = (
+    "verify",
+    "fail_on",
+    "allow",
+    "topics",
+    "start_timeout",
+    "outage",
+    "data_loss",
+    "racks",
+    "catch_up",
+    "seeds",
+    "advertise",
+    "port",
+)
 _CRASH_BY_DEFAULT = ("instances", "container", "kill_command", *INPUTS)
 _NEEDS = {
     **instance_options.NEEDS,
@@ -96,6 +109,17 @@ _OPTIONS = (
         "Default: 15, 35, 65 or 130, depending on the seed.",
     ),
     click.option(
+        "--data-loss",
+        is_flag=True,
+        help="End the default faults with an unclean election, which drops acknowledged records. "
+        "Only a consumer that compares leader epochs reads all the records that replace them.",
+    ),
+    click.option(
+        "--racks",
+        metavar="A,B,...",
+        help="The racks that the nodes get in turn. RAFTKAFKA_RACK names one of them for each instance. Default: a,b,c.",
+    ),
+    click.option(
         "--catch-up",
         type=click.FloatRange(1, 3_600),
         metavar="SECONDS",
@@ -146,8 +170,8 @@ def check_application_options(context: click.Context) -> None:
         raise click.UsageError(f"{names[name]} cannot be combined with --run, which starts no built-in clients or load.")
     check_input_options(context.params, given)
     for name in sorted(given.intersection(_FAULT_CHOICES)):
-        if "outage" in given:
-            raise click.UsageError(f"--outage is one of the default faults, so it cannot be combined with {names[name]}.")
+        for default_fault in sorted(given.intersection(("outage", "data_loss"))):
+            raise click.UsageError(f"{names[default_fault]} is one of the default faults, so it cannot be combined with {names[name]}.")
     for name in ("start_timeout", "outage", "catch_up"):
         if name in given and math.isnan(context.params[name]):
             raise click.UsageError(f"{names[name]} needs a number.")
@@ -188,6 +212,8 @@ def application_of(context: click.Context) -> Application:
         has_own_faults=not given.isdisjoint(_FAULT_CHOICES),
         instances=values["instances"],
         may_crash=may_crash,
+        may_lose_data=values["data_loss"],
+        racks=_racks(values),
         topics=values["topics"],
         input=input_of(values),
         outputs=outputs_of(values),
@@ -197,6 +223,19 @@ def application_of(context: click.Context) -> Application:
         advertised_host=host,
         first_port=values["port"],
     )
+
+
+def _racks(values: dict[str, Any]) -> tuple[str, ...]:
+    from raftkafka.cluster.layout import ClusterError
+    from raftkafka.cluster.racks import RACK_KEY, checked_racks
+    from raftkafka.faults.parser import ZONES
+
+    if values["racks"] is None:
+        return (values["settings"][RACK_KEY],) if RACK_KEY in values["settings"] else ZONES
+    try:
+        return checked_racks(values["racks"], values["settings"])
+    except ClusterError as error:
+        raise click.UsageError(f"--racks: {error}") from None
 
 
 def _check_topics(values: dict[str, Any]) -> None:

@@ -24,7 +24,16 @@ SECTIONS = {
         "--verify",
         "--verify-while-running",
     ),
-    "Your application's faults and result": ("--crash", "--outage", "--catch-up", "--seeds", "--fail-on", "--allow"),
+    "Your application's faults and result": (
+        "--crash",
+        "--outage",
+        "--data-loss",
+        "--racks",
+        "--catch-up",
+        "--seeds",
+        "--fail-on",
+        "--allow",
+    ),
     "Your application in a container": (
         "--container",
         "--container-engine",

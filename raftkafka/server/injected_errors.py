@@ -82,8 +82,7 @@ class ClientRequest:
         key, version = self.header.api_key, self.header.api_version
         frame = memoryview(b"".join(served))[SIZE_BYTES:]
         _, offset = read_response_header(frame, key, version)
-        response, _ = read_message(APIS[key].response, version, frame, offset)
-        return response
+        return read_message(APIS[key].response, version, frame, offset)[0]
 
     def response_with(self, errors: Mapping[TopicKey, ErrorCode], served: Sequence[Buffer]) -> bytes:
         """Returns the node's response with errors in place of these parts. `served` is empty if the node got no request."""

@@ -9,7 +9,7 @@ import attrs
 import pytest
 
 from jepsen_like.application.checks.exposures import find_exposures, was_hit_by_crash
-from jepsen_like.application.faults.search import has_landed, has_worked_since
+from jepsen_like.application.faults.trial_runner import has_landed, has_worked_since
 from jepsen_like.application.faults.trials import Trial, step_of
 from jepsen_like.application.inputs.ids import IdFinder
 from jepsen_like.application.measuring.measurements import Measurements

@@ -8,16 +8,17 @@ import attrs
 import pytest
 
 from jepsen_like.application.faults.broker_plan import BrokerPlan
+from jepsen_like.application.faults.followers import serving_follower
 from jepsen_like.application.faults.instance_plan import InstancePlan, outage_s_of
-from jepsen_like.application.faults.leadership_plan import LeadershipPlan
-from jepsen_like.application.faults.search import has_landed
+from jepsen_like.application.faults.leadership_plan import LeadershipPlan, RoundOptions
+from jepsen_like.application.faults.trial_runner import has_landed
 from jepsen_like.application.faults.trials import Duration
 from jepsen_like.application.measuring.measurements import Measurements
-from jepsen_like.application.observations import FaultSpan, Partition
+from jepsen_like.application.observations import Broker, Connection, FaultSpan, Partition, Position
 from jepsen_like.chaos.nemesis import save_plan
 from raftkafka.cluster.faults.active_fault import FaultRecord
 from raftkafka.cluster.faults.plans import parse_plan
-from raftkafka.faults.kinds import Runtime
+from raftkafka.faults.kinds import KINDS, Runtime
 from raftkafka.faults.parser import parse_fault
 from tests.application.build import INVOICES, Run
 
@@ -80,9 +81,11 @@ def copying() -> Run:
     ],
 )
 def test_round_has_every_leadership_fault_and_awaits_the_recovery_from_each(seed: int, last_faults: list[str]) -> None:
-    trials = LeadershipPlan(copying().seen, seed=seed, may_crash=True).trials()
+    trials = LeadershipPlan(copying().seen, RoundOptions(may_crash=True), seed=seed).trials()
     faults = faults_of(trials)
-    assert {fault.kind for fault in faults[:-2]} == {"flap-leader", "rolling-restart", "reassign", "kill", "pause", "isolate"}
+    of_processes = {"rolling-restart", "kill", "pause", "isolate"}
+    of_metadata = {"flap-leader", "reassign", "stale-metadata", "incomplete-metadata", "change-port"}
+    assert {fault.kind for fault in faults[:-2]} >= of_processes | of_metadata
     assert [str(fault) for fault in faults[-2:]] == last_faults
     assert all(trial.awaits_recovery for trial in trials)
     assert [trial.steps[0].fault.kind for trial in trials if trial.duration is Duration.UNTIL_RECOVERED] == ["kill", "pause"]
@@ -90,9 +93,52 @@ def test_round_has_every_leadership_fault_and_awaits_the_recovery_from_each(seed
 
 
 def test_round_without_crashes_restarts_no_instance_and_says_so() -> None:
-    plan = LeadershipPlan(copying().seen, seed=1, may_crash=False)
+    plan = LeadershipPlan(copying().seen, RoundOptions(may_crash=False), seed=1)
     assert not any(trial.meanwhile for trial in plan.trials())
     assert any("restart of the application" in text for text in plan.untested())
+
+
+def test_round_loses_records_only_with_consent() -> None:
+    careful = LeadershipPlan(copying().seen, RoundOptions(), seed=1)
+    assert not any(KINDS[fault.kind].loses_records for fault in faults_of(careful.trials()))
+    assert any("--data-loss" in text for text in careful.untested())
+    consenting = LeadershipPlan(copying().seen, RoundOptions(may_lose_data=True), seed=1)
+    assert str(faults_of(consenting.trials())[-1]) == "truncate-and-regrow leader:orders:0 2000 ms"
+
+
+def test_round_keeps_the_ports_that_the_user_has_chosen_and_says_so() -> None:
+    plan = LeadershipPlan(copying().seen, RoundOptions(may_change_ports=False), seed=1)
+    assert "change-port" not in {fault.kind for fault in faults_of(plan.trials())}
+    assert any("--port" in text for text in plan.untested())
+
+
+@pytest.mark.parametrize(("rack", "kinds"), [("a", ["stop", "reassign-follower"]), ("eu-west", [])])
+def test_followers_are_tested_if_a_broker_is_in_the_rack_of_a_consumer(rack: str, kinds: list[str]) -> None:
+    seen = copying().seen
+    seen.traits["billing"] = {"rack": {rack}}
+    plan = LeadershipPlan(seen, RoundOptions(racks=frozenset("abc")), seed=1)
+    assert [trial.steps[0].fault.kind for trial in plan.trials() if trial.aims_at_serving_follower] == kinds
+    assert any("--racks" in text for text in plan.untested()) is not bool(kinds)
+
+
+def test_serving_follower_is_a_node_that_responded_without_being_the_leader() -> None:
+    run = copying()
+    leader_id = run.leader.broker.node_id
+
+    def fetch(node_id: int, **outcome: float) -> None:
+        connection = Connection(Broker(node_id), 1)
+        position = Position(
+            client="billing", connection=connection, partition=run.leader.partition, at_s=50, until_s=51, offset=0, **outcome
+        )
+        run.seen.positions.append(position)
+
+    fetch(leader_id, answered_s=51)
+    fetch(leader_id + 1)
+    fetch(leader_id + 1, answered_s=51, error=6)
+    assert serving_follower(run.seen, 40) is None
+    fetch(leader_id + 2, answered_s=51)
+    assert serving_follower(run.seen, 40) == leader_id + 2
+    assert serving_follower(run.seen, 60) is None
 
 
 def test_producer_that_was_silent_without_faults_needs_no_fault_to_land() -> None:

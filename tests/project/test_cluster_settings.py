@@ -16,8 +16,9 @@ from raftkafka.cluster.layout import ClusterError, ClusterLayout, added_node, ex
 from raftkafka.cluster.node_files import settings_of, write_node_files
 from raftkafka.cluster.processes import ProcessState
 from raftkafka.cluster.settings import node_settings
-from raftkafka.cluster.stored_settings import with_settings
+from raftkafka.cluster.stored_settings import with_racks, with_settings, write_racks
 from raftkafka.cluster.waiting import TIMEOUT_S
+from raftkafka.config.broker import RACK_AWARE_SELECTOR
 from raftkafka.testing import Cluster
 
 
@@ -62,6 +63,20 @@ def test_node_that_is_added_later_gets_the_same_settings(layout: ClusterLayout) 
     write_node_files(layout.with_node(node), node)
     config = load_config(node.properties_path)
     assert (config.like_kafka, config.group_initial_rebalance_delay_ms, config.static["log.retention.ms"]) == (True, 3_000, "60000")
+
+
+@pytest.mark.slow
+def test_existing_and_added_nodes_get_the_racks_in_turn(layout: ClusterLayout) -> None:
+    save_layout(with_racks(layout, "east, west", settings={}))
+    layout = existing_layout("dev")
+    write_racks(layout)
+    layout = layout.with_node(added_node(layout, port=9094, roles=("broker",)))
+    write_node_files(layout, layout.nodes[-1])
+    configs = [load_config(node.properties_path) for node in layout.nodes]
+    assert [config.broker_rack for config in configs] == ["east", "west", "east"]
+    assert {config.replica_selector_class for config in configs} == {RACK_AWARE_SELECTOR}
+    with pytest.raises(ClusterError, match="only one of them"):
+        with_racks(layout, None, settings={"broker.rack": "north"})
 
 
 @pytest.mark.slow

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Sequence
 
 from jepsen_like.application import activity, thresholds
 from jepsen_like.application.checks.recoveries import Recovery
 from jepsen_like.application.faults.recovery import NotMeasured, RecoveryWait, current_leaderships
-from jepsen_like.application.faults.schedule import FaultSchedule
+from jepsen_like.application.faults.schedule import FaultSchedule, HeldFault
 from jepsen_like.application.observations import Observations, grouped
 from jepsen_like.application.running.watch import Watch
 from raftkafka.cluster.faults.plans import Step
@@ -53,19 +54,32 @@ class Holds:
                     reason = str(error)
         raise NotMeasured(reason)  # The block must end normally, or the fault would stay.
 
-    def keep_offline(self, step: Step, *, meanwhile: Sequence[Step]) -> None:
-        """Keeps partitions without a leader for the step's duration, and until the faults of `meanwhile` are over."""
+    def keep_until_adapted(self, step: Step) -> Recovery | None:
+        """Keeps a fault in effect until the application has resumed its work. Returns None if it was skipped. Raises `NotMeasured`."""
         with self._schedule.holding(step) as held:
-            self._watch.wait(
-                lambda: held.is_over or held.is_in_effect, timeout_s=thresholds.FAILOVER_TIMEOUT_S, doing=self._schedule.describe_active
-            )
-            if held.is_over:
+            if not self._await_effect(held):
+                return None
+            try:
+                return self._recovery.measure(fault_s=held.began_s)
+            except NotMeasured as error:
+                reason = str(error)
+        raise NotMeasured(reason)
+
+    def keep_in_effect(self, step: Step, *, meanwhile: Sequence[Step]) -> None:
+        """Keeps a fault in effect for the step's duration, and until the faults of `meanwhile` are over."""
+        with self._schedule.holding(step) as held:
+            if not self._await_effect(held):
                 return
             until_s = time.monotonic() + step.duration_s
             if meanwhile:
                 self._schedule.follow(meanwhile)
                 until_s = max(until_s, time.monotonic() + thresholds.SAMPLE_S)
             self._watch.sleep(until_s - time.monotonic(), doing=self._schedule.describe_active)
+
+    def _await_effect(self, held: HeldFault) -> bool:
+        """Waits until a fault is in effect. Returns false if it was skipped or has failed. Each of its steps has a timeout of its own."""
+        self._watch.wait(lambda: held.is_over or held.is_in_effect, timeout_s=math.inf, doing=self._schedule.describe_active)
+        return held.is_in_effect
 
     def _can_spare_a_broker(self) -> bool:
         """Returns whether the cluster can serve all partitions of the application while any one broker is away."""

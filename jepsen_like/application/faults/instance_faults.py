@@ -21,14 +21,15 @@ from jepsen_like.application.processes.control import ControlError
 from jepsen_like.application.processes.instances import Instance, Instances
 from jepsen_like.application.running.flow import Flow
 from jepsen_like.application.running.watch import Watch
-from raftkafka.cluster.faults.active_fault import ActiveFault
-from raftkafka.cluster.faults.leadership_faults import take_offline
+from raftkafka.cluster.faults.active_fault import ACTIONS, ActiveFault
 from raftkafka.cluster.faults.targets import Target
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.faults.kinds import MOMENTS
 
 _AFTER_SESSION_S = 0.5
 """How much longer than its session timeout a group member is paused at least."""
+_EXCUSING_KINDS = ("offline-partition", "offline-topic", "incomplete-metadata", "truncate-and-regrow")
+"""The faults of the brokers in which a correct application may give up and exit."""
 _HELD_BEFORE_KILL_MS = 15_000
 """Long enough that a client does not get to react to a held request before the kill."""
 _HELD_BEFORE_PAUSE_MS = 1_000
@@ -56,8 +57,7 @@ class InstanceFaults:
             "kill-instance-in-outage": self._kill_in_outage,
             "restart-instance": self._restart,
             "pause-instance": self._pause,
-            "offline-partition": self._take_offline,
-            "offline-topic": self._take_offline,
+            **dict.fromkeys(_EXCUSING_KINDS, self._inject_excusing_exits),
         }
 
     # --- the actions
@@ -84,9 +84,9 @@ class InstanceFaults:
                 fault.record.text = f"kill instance {instance.number} {fault.record.deviation}"
             self._start_again(fault, instance)
 
-    def _take_offline(self, fault: ActiveFault) -> None:
+    def _inject_excusing_exits(self, fault: ActiveFault) -> None:
         with self._instances.allowed_to_fail():
-            take_offline(fault)
+            ACTIONS[fault.spec.kind](fault)
 
     def _restart(self, fault: ActiveFault) -> None:
         with self._victim(fault, "gracefully restart instance {}") as instance:

@@ -8,8 +8,11 @@ from __future__ import annotations
 
 from random import Random
 
+import attrs
+
 from jepsen_like.application.activity import since
 from jepsen_like.application.faults.broker_plan import BRIEF_S, SESSION_TIMEOUT_MS, leader_of, used_partitions
+from jepsen_like.application.faults.followers import consumer_racks
 from jepsen_like.application.faults.instance_plan import DOWN_S
 from jepsen_like.application.faults.trials import Duration, Trial, step_of, usage_of
 from jepsen_like.application.observations import Observations, Partition
@@ -18,22 +21,32 @@ FLAPPING_S = 5.0
 REASSIGNED_S = 3.0
 OFFLINE_S = 5.0
 """How long a partition has no leader at least. That outlasts the few quick retries with which some libraries give up."""
-NOT_IN_THE_ROUND = (
-    "Outdated or incomplete metadata, a broker that returns at another address, and the restart of a follower from which a consumer "
-    "fetches. The run has no such faults.",
-    "A truncated input log. That needs another run with --faults 'unclean-election leader:TOPIC'.",
-)
+METADATA_S = 3.0
+"""How long the clients get wrong metadata."""
+REGROWTH_LIMIT_S = 90.0
+"""The fault ends sooner, when the log has grown."""
+
+
+@attrs.frozen(kw_only=True)
+class RoundOptions:
+    """What the run may do, and what its cluster is like. `failover_s` is added to faults that the cluster detects only by a timeout."""
+
+    may_crash: bool = False
+    may_lose_data: bool = False
+    may_change_ports: bool = True
+    racks: frozenset[str] = frozenset()
+    failover_s: float = 0.0
 
 
 class LeadershipPlan:
     """Chooses the round from the observations so far. Odd and even seeds swap the roles of the topics and of the silent broker."""
 
-    def __init__(self, seen: Observations, *, seed: int, may_crash: bool, failover_s: float = 0.0) -> None:
+    def __init__(self, seen: Observations, options: RoundOptions, *, seed: int) -> None:
         self._usage = usage_of(seen)
+        self._options = options
         self._rng = Random(f"leadership faults {seed}")
         self._is_odd_seed = seed % 2 == 1
-        self._may_crash = may_crash
-        self._failover_s = failover_s
+        self._consumer_racks = consumer_racks(seen)
         self._used = used_partitions(seen)
         delivered = {delivery.partition for delivery in since(seen.deliveries, seen.measured.steady_s)}
         input_partitions = {send.partition for send in seen.inputs}
@@ -43,21 +56,50 @@ class LeadershipPlan:
 
     def trials(self) -> list[Trial]:
         """Returns one round. The graceful faults come first, because a short `--time` leaves room for only a few."""
-        return [self._flapping(), self._rolling_restart(), self._reassignment(), *self._absences(), self._isolation(), *self._outages()]
+        return [
+            self._flapping(),
+            *self._follower_faults(),
+            self._rolling_restart(),
+            self._reassignment(),
+            *self._absences(),
+            self._isolation(),
+            *self._wrong_metadata(),
+            *self._new_address(),
+            *self._outages(),
+            *self._truncation(),
+        ]
 
     def untested(self) -> list[str]:
         """Returns what a round with this seed leaves out."""
-        texts = list(NOT_IN_THE_ROUND)
+        texts = []
         if self._usage.is_group_member:
             silent = "group coordinator" if self._is_odd_seed else "partition leader"
             texts.append(f"A silent {silent}, unless it happened to be on the paused broker. The next seed aims at one.")
-        if not self._may_crash:
+        if not self._options.may_crash:
             texts.append("A restart of the application while a topic has no leader, because the run may not crash it.")
+        if not self._options.may_change_ports:
+            texts.append("A broker that returns at another address, because --port fixes the ports.")
+        if self._read and not self._options.may_lose_data:
+            texts.append("A log that is truncated and grows again before a consumer returns. That needs --data-loss.")
+        for rack in sorted(self._consumer_racks - self._options.racks):
+            texts.append(f"Fetching from a follower in the rack {rack[:100]!r}, because no broker is in it. Name it in --racks.")
         return texts
 
     def _flapping(self) -> Trial:
         step = step_of("flap-leader all 300 ms", self._rng, duration_s=FLAPPING_S)
         return Trial(steps=[step], purpose="quick successive leader elections", attempts=1, awaits_recovery=True)
+
+    def _follower_faults(self) -> list[Trial]:
+        """Returns the faults of a follower from which the application fetches. They follow the elections, which spread the leaders."""
+        if not self._consumer_racks & self._options.racks:
+            return []
+        restart = step_of("stop follower", self._rng, duration_s=BRIEF_S)
+        reassignment = step_of("reassign-follower follower", self._rng, duration_s=REASSIGNED_S)
+        trials = [
+            Trial(steps=[restart], purpose="the restart of a follower that serves a consumer", duration=Duration.UNTIL_RECOVERED),
+            Trial(steps=[reassignment], purpose="the reassignment of a follower that serves a consumer", duration=Duration.UNTIL_ADAPTED),
+        ]
+        return [attrs.evolve(trial, attempts=1, aims_at_serving_follower=True) for trial in trials]
 
     def _rolling_restart(self) -> Trial:
         step = step_of("rolling-restart all", self._rng, duration_s=BRIEF_S)
@@ -72,7 +114,7 @@ class LeadershipPlan:
 
     def _absences(self) -> list[Trial]:
         """Returns a dead and a silent broker. The leader of a written partition and the coordinators have crashed before the round."""
-        crash = step_of(f"kill {self._any_leader(self._read)}", self._rng, duration_s=BRIEF_S + self._failover_s)
+        crash = step_of(f"kill {self._any_leader(self._read)}", self._rng, duration_s=BRIEF_S + self._options.failover_s)
         pauses_coordinator = self._usage.is_group_member and not self._is_odd_seed
         target = "group-coordinator" if pauses_coordinator else self._any_leader(self._used)
         pause = step_of(f"pause {target}", self._rng, duration_s=self._detection_s())
@@ -91,6 +133,31 @@ class LeadershipPlan:
         step = step_of(f"isolate {self._any_leader(self._used)}", self._rng, duration_s=self._detection_s())
         return Trial(steps=[step], purpose="a broker that is isolated from the other nodes", attempts=1, awaits_recovery=True)
 
+    def _wrong_metadata(self) -> list[Trial]:
+        """Returns outdated and then incomplete metadata. An application may exit if a broker says that its topics do not exist."""
+        if not self._used:
+            return []
+        partition = self._rng.choice(self._read or self._used)
+        stale = step_of(f"stale-metadata follower:{partition.topic}:{partition.number}", self._rng, duration_s=METADATA_S)
+        incomplete = step_of("incomplete-metadata any", self._rng, duration_s=METADATA_S)
+        return [
+            Trial(steps=[stale], purpose="outdated metadata", attempts=1, duration=Duration.FROM_EFFECT),
+            Trial(steps=[incomplete], purpose="incomplete metadata", attempts=1, duration=Duration.FROM_EFFECT, allows_exits=True),
+        ]
+
+    def _new_address(self) -> list[Trial]:
+        if not self._options.may_change_ports:
+            return []
+        step = step_of(f"change-port {self._any_leader(self._read)}", self._rng, duration_s=BRIEF_S)
+        return [Trial(steps=[step], purpose="a broker's move to another port", attempts=1, duration=Duration.UNTIL_ADAPTED)]
+
+    def _truncation(self) -> list[Trial]:
+        """Returns the fault that loses records. An application may exit if it notices that its position has been truncated."""
+        if not self._options.may_lose_data or not self._read:
+            return []
+        step = step_of(f"truncate-and-regrow {self._any_leader(self._read)}", self._rng, duration_s=REGROWTH_LIMIT_S)
+        return [Trial(steps=[step], purpose="a log that is truncated and grows again", attempts=1, awaits_recovery=True, allows_exits=True)]
+
     def _outages(self) -> list[Trial]:
         """Returns a partition and then a topic without a leader. An instance restarts in the latter, which also causes a rebalance."""
         first, second = (self._read, self._written) if self._is_odd_seed else (self._written, self._read)
@@ -100,15 +167,16 @@ class LeadershipPlan:
         topic = self._rng.choice(second or first).topic
         one_partition = step_of(f"offline-partition {leader_of(partition)}", self._rng, duration_s=OFFLINE_S)
         whole_topic = step_of(f"offline-topic leader:{topic}", self._rng, duration_s=OFFLINE_S)
-        restart = [step_of("kill-instance", self._rng, duration_s=DOWN_S)] if self._may_crash else []
-        return [
-            Trial(steps=[one_partition], purpose="a partition without a leader", attempts=1, duration=Duration.OUTAGE),
-            Trial(steps=[whole_topic], purpose="a topic without leaders", attempts=1, duration=Duration.OUTAGE, meanwhile=restart),
+        restart = [step_of("kill-instance", self._rng, duration_s=DOWN_S)] if self._options.may_crash else []
+        trials = [
+            Trial(steps=[one_partition], purpose="a partition without a leader", duration=Duration.FROM_EFFECT),
+            Trial(steps=[whole_topic], purpose="a topic without leaders", duration=Duration.FROM_EFFECT, meanwhile=restart),
         ]
+        return [attrs.evolve(trial, attempts=1, allows_exits=True) for trial in trials]
 
     def _detection_s(self) -> float:
         """Returns how long a broker must be silent until the controller has replaced it."""
-        return SESSION_TIMEOUT_MS / 1000 + 1 + self._failover_s
+        return SESSION_TIMEOUT_MS / 1000 + 1 + self._options.failover_s
 
     def _any_leader(self, partitions: list[Partition]) -> str:
         candidates = partitions or self._used

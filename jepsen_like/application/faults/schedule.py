@@ -52,7 +52,7 @@ class HeldFault:
 
     @property
     def is_in_effect(self) -> bool:
-        return any(fault.in_effect.is_set() for fault in self._nemesis.faults)
+        return any(fault.in_effect.is_set() and not fault.released.is_set() for fault in self._nemesis.faults)
 
     @property
     def is_over(self) -> bool:
@@ -182,4 +182,5 @@ def _span_of(record: FaultRecord) -> FaultSpan:
         instance=record.instance,
         aim=MOMENTS[moment] if moment else "",
         missed=record.missed,
+        shortfall=record.shortfall,
     )

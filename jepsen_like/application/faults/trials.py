@@ -25,8 +25,10 @@ class Duration(enum.Enum):
     """The durations of its steps."""
     UNTIL_RECOVERED = enum.auto()
     """Its broker stays away until the application works without it. A cluster that cannot spare a broker uses the step's duration."""
-    OUTAGE = enum.auto()
-    """Its step's duration counts from when the partitions have no leader. The application may exit, and is then restarted."""
+    UNTIL_ADAPTED = enum.auto()
+    """The change that its step makes stays until the application works with it."""
+    FROM_EFFECT = enum.auto()
+    """Its step's duration counts from when the fault has taken effect, such as when a partition has lost its leader."""
 
 
 @attrs.frozen(kw_only=True)
@@ -45,7 +47,11 @@ class Trial:
     """Whether it has landed only if a new leader lacks a record that was sent without acks=all, provided that there is a new leader."""
     duration: Duration = Duration.FIXED
     meanwhile: Sequence[Step] = ()
-    """The faults that happen during an outage."""
+    """The faults that happen while a trial with `Duration.FROM_EFFECT` is in effect."""
+    allows_exits: bool = False
+    """Whether a correct application may give up and exit. It is then restarted."""
+    aims_at_serving_follower: bool = False
+    """Whether the target of its steps is replaced by a follower from which the application fetches at that time."""
     awaits_recovery: bool = attrs.field(default=attrs.Factory(lambda trial: trial.duration is not Duration.FIXED, takes_self=True))
     """Whether the application must have resumed all its work before it, and must do so again after it."""
     needs_commits: bool = False

@@ -9,7 +9,7 @@ Kafka guides of Quarkus; Micronaut Kafka.
 from __future__ import annotations
 
 import shlex
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 import attrs
@@ -17,6 +17,7 @@ import attrs
 from jepsen_like.application.processes.directories import Directories
 from jepsen_like.application.processes.free_ports import FreePorts
 from jepsen_like.application.processes.placeholders import Placeholder, expand
+from raftkafka.cluster.racks import rack_in_turn
 
 BOOTSTRAP_VARIABLE = "KAFKA_BOOTSTRAP_SERVERS"
 """Quarkus and Micronaut read this as `kafka.bootstrap.servers`. It also keeps Quarkus Dev Services from starting a broker."""
@@ -58,7 +59,8 @@ class Role:
 class Environment:
     """Holds the ports and directories of a run until `close`. `user_variables` are those of `--env`."""
 
-    def __init__(self, user_variables: Mapping[str, str], *, instance_count: int, scratch: Path) -> None:
+    def __init__(self, user_variables: Mapping[str, str], *, instance_count: int, racks: Sequence[str], scratch: Path) -> None:
+        self._racks = racks
         self._user_variables = user_variables
         self._instance_numbers = range(1, instance_count + 1)
         self._directories = Directories(scratch, instance_count)
@@ -70,6 +72,7 @@ class Environment:
         templates["RAFTKAFKA_PORTS"] = " ".join(str(self._port_of(number)) for number in self._instance_numbers)
         if role.is_instance:
             templates |= _FOR_AN_INSTANCE
+            templates["RAFTKAFKA_RACK"] = rack_in_turn(self._racks, role.instance)
         if role.is_instance and len(self._instance_numbers) > 1:
             templates |= _FOR_ONE_OF_SEVERAL_INSTANCES
         templates |= self._user_variables

@@ -43,7 +43,9 @@ class Launcher:
         self._scratch = scratch
         self._logs = logs
         self._watch = watch
-        self._environment = Environment(application.variables, instance_count=application.instances, scratch=scratch)
+        self._environment = Environment(
+            application.variables, instance_count=application.instances, racks=application.racks, scratch=scratch
+        )
         self._keeper: SetupKeeper | None = None
         self._is_torn_down = False
         self._is_users_container: dict[Container, bool] = {}

@@ -14,7 +14,9 @@ from jepsen_like.chaos.run import ChaosError, InvalidOptions, Options
 from jepsen_like.chaos.systems import make_cluster
 from raftkafka.base.capture_file import CAPTURE_DIR_KEY
 from raftkafka.cluster.layout import ClusterError
+from raftkafka.cluster.node_files import write_settings
 from raftkafka.cluster.nodes import Nodes
+from raftkafka.cluster.racks import rack_settings
 from raftkafka.testing import topics
 
 
@@ -48,6 +50,8 @@ def configure_cluster(application: Application, options: Options, *, scratch: Pa
     except ClusterError as error:
         raise InvalidOptions(str(error)) from None
     try:
+        for node in cluster.layout.nodes:
+            write_settings(node, rack_settings(application.racks, node.node_id, cluster.layout.settings))
         listeners = add_listeners(
             cluster, application.instances, advertised_host=application.advertised_host, first_port=application.first_port
         )

@@ -87,7 +87,7 @@ def scripts(directory: Path) -> None:
 def example(name: str, directory: Path | None) -> None:
     """Write an example service with its chaos.toml.
 
-    NAME is billing, connect, outbox, protobuf, spring, sqlite or streams. DIRECTORY (default: NAME) must be new or empty.
+    NAME is billing, connect, flink, outbox, protobuf, spring, sqlite or streams. DIRECTORY (default: NAME) must be new or empty.
     """
     names = sorted(path.parent.name for path in EXAMPLES.glob("*/chaos.toml"))
     if name not in names:

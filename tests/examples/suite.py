@@ -78,6 +78,7 @@ EXAMPLES = {
         Example("sqlite", build_nothing, "input-repeated"),
         Example("spring", build_with_maven, "input-lost", "committed-before-acknowledgement"),
         Example("streams", build_with_maven, "verify-failed"),
+        Example("flink", build_with_maven, "input-repeated"),
         Example("connect", build_connect, "input-lost", "committed-before-processing"),
     )
 }

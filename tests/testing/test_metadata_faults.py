@@ -12,15 +12,12 @@ from confluent_kafka import Consumer, TopicPartition
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
-from raftkafka.protocol.api_keys import ApiKey
-from raftkafka.protocol.framing import encode_request, read_message, read_response_header
-from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
+from raftkafka.protocol.messages.metadata import MetadataRequestTopic, MetadataResponse
 from raftkafka.testing import Cluster, ClusterError
+from tests.testing.raw_metadata import metadata_from
 from tests.testing.test_cluster import send
 
 pytestmark = pytest.mark.cluster
-
-VERSION = 12
 
 
 @pytest.fixture(scope="module")
@@ -43,24 +40,9 @@ def address_of(cluster: Cluster, node_id: int) -> tuple[str, int]:
     return host, int(port)
 
 
-def metadata(cluster: Cluster, node_id: int, topics: list[MetadataRequestTopic] | None) -> MetadataResponse | None:
-    """Returns a node's response, or None if it closes the connection."""
-    request = MetadataRequest(topics=topics, allow_auto_topic_creation=False)
-    with socket.create_connection(address_of(cluster, node_id), timeout=TIMEOUT_S) as connection, connection.makefile("rb") as stream:
-        try:
-            connection.sendall(encode_request(ApiKey.METADATA, VERSION, 1, "billing", request))
-            frame = memoryview(stream.read(int.from_bytes(stream.read(4))))
-        except ConnectionError:
-            return None
-    if not frame:
-        return None
-    _, offset = read_response_header(frame, ApiKey.METADATA, VERSION)
-    return read_message(MetadataResponse, VERSION, frame, offset)[0]
-
-
 def response_of(cluster: Cluster, node_id: int, topics: list[MetadataRequestTopic] | None) -> MetadataResponse:
     """Repeats the request, because a fault resets the connections when it begins."""
-    return wait_until(lambda: metadata(cluster, node_id, topics))
+    return wait_until(lambda: metadata_from(address_of(cluster, node_id), topics))
 
 
 def partition_on(cluster: Cluster, node_id: int) -> Any:
@@ -89,7 +71,7 @@ def test_stale_broker_names_the_old_leader_and_is_the_only_one_that_responds(clu
     with cluster.inject(f"stale-metadata n{stale} 30 ms") as fault:
         wait_until(lambda: cluster.leader_of("orders") not in (before.leader_id, stale))
         assert partition_on(cluster, stale) == before
-        assert metadata(cluster, before.leader_id, None) is None
+        assert metadata_from(address_of(cluster, before.leader_id), None) is None
         assert fault.count > 0
     wait_until(lambda: partition_on(cluster, stale).leader_epoch > before.leader_epoch)
 

@@ -1,10 +1,12 @@
 """Runs `raftkafka chaos` on services that have a known bug, and on their corrected twins, and compares the findings with the expected ones.
 
-`tests.applications.suite` and `tests.examples.suite` each describe their services with a `Suite`.
+`tests.applications.suite` and `tests.examples.suite` each describe their services with a `Suite`. `tests.client_table.suite` uses only
+`run_config` and `in_parallel`.
 """
 
 from __future__ import annotations
 
+import functools
 import itertools
 import json
 import os
@@ -13,10 +15,10 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from pathlib import Path
-from typing import Generic, Protocol, TypeVar
+from typing import Any, Generic, Protocol, TypeVar
 
 import attrs
 import click
@@ -37,6 +39,7 @@ class Service(Protocol):
 
 
 S = TypeVar("S", bound=Service)
+T = TypeVar("T")
 
 
 class MissingToolchain(Exception):
@@ -54,16 +57,62 @@ def is_outdated(product: Path, source: Path) -> bool:
 
 
 @attrs.frozen(kw_only=True)
-class Outcome:
-    """The outcome of one chaos run. `errors` has the kind and cause of each error that the run did not allow."""
+class Run:
+    """A finished chaos run. `errors` has the kind and cause of each error that it did not allow. `path` is its report, or else its log."""
 
-    service: Service
-    variant: str
     seed: int
     result: str
     errors: Sequence[tuple[str, str | None]]
     seconds: float
     path: Path
+
+    def __str__(self) -> str:
+        errors = ", ".join(dict.fromkeys(f"{kind} ({cause})" if cause else kind for kind, cause in self.errors)) or "no errors"
+        return f"seed {self.seed}  {self.result:7}  {errors}  {self.seconds:.0f} s  {self.path}"
+
+
+def run_config(config: Path, *, name: str, seed: int, options: Sequence[str], environment: Mapping[str, str], output: Path) -> Run:
+    """Runs `raftkafka chaos` with a `chaos.toml`. The report goes to a folder in `output` whose name begins with `name`."""
+    # The folder is new, so that the report of an earlier run cannot be taken for this run's.
+    output.mkdir(parents=True, exist_ok=True)
+    folder = Path(tempfile.mkdtemp(prefix=f"{name}-{seed}-", dir=output.resolve()))
+    command = [sys.executable, "-m", "raftkafka", "chaos", "--config", str(config), "--seed", str(seed), "--output", str(folder)]
+    log = folder / "chaos.log"
+    started_s = time.monotonic()
+    with log.open("wb") as stream:
+        subprocess.run([*command, *options], cwd=ROOT, env=environment, stdout=stream, stderr=stream)
+    path = next(folder.rglob("report.json"), None)
+    report = json.loads(path.read_text()) if path else {"result": "no report", "findings": []}
+    return Run(
+        seed=seed,
+        result=report["result"],
+        errors=[(finding["kind"], finding.get("cause")) for finding in errors_of(report)],
+        seconds=time.monotonic() - started_s,
+        path=path.with_suffix(".txt") if path else log,
+    )
+
+
+def errors_of(report: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """Returns the findings of a `report.json` that fail the run."""
+    return [finding for finding in report["findings"] if finding["severity"] == "error" and not finding["allowed"]]
+
+
+def in_parallel(tasks: Iterable[Callable[[], T]], jobs: int) -> Iterator[T]:
+    """Runs the tasks in threads, and yields each result when its task ends."""
+    pool = ThreadPoolExecutor(jobs)
+    try:
+        for future in as_completed([pool.submit(task) for task in tasks]):
+            yield future.result()
+    finally:
+        pool.shutdown(cancel_futures=True)  # After Ctrl-C, no further task starts.
+
+
+@attrs.frozen(kw_only=True)
+class Outcome(Run):
+    """The run of a service with its bug, or of its twin."""
+
+    service: Service
+    variant: str
 
     @property
     def is_expected(self) -> bool:
@@ -73,9 +122,7 @@ class Outcome:
         return self.result == "failed" and any(kind == wanted.finding and wanted.cause in (None, cause) for kind, cause in self.errors)
 
     def __str__(self) -> str:
-        errors = ", ".join(dict.fromkeys(f"{kind} ({cause})" if cause else kind for kind, cause in self.errors)) or "no errors"
-        run = f"{self.service.name:26} {self.variant:4} seed {self.seed}"
-        return f"{'ok' if self.is_expected else 'WRONG':7} {run}  {self.result:7}  {errors}  {self.seconds:.0f} s  {self.path}"
+        return f"{'ok' if self.is_expected else 'WRONG':7} {self.service.name:26} {self.variant:4} {super().__str__()}"
 
 
 @attrs.frozen(kw_only=True)
@@ -92,40 +139,22 @@ class Suite(Generic[S]):
     """Further options for every run."""
 
     def run_chaos(self, service: S, variant: str, seed: int, output: Path) -> Outcome:
-        # The folder is new, so that the report of an earlier run cannot be taken for this run's.
-        output.mkdir(parents=True, exist_ok=True)
-        folder = Path(tempfile.mkdtemp(prefix=f"{service.name}-{variant}-{seed}-", dir=output.resolve()))
-        config = self.folder / service.name / "chaos.toml"
-        command = [sys.executable, "-m", "raftkafka", "chaos", "--config", str(config), "--seed", str(seed), "--output", str(folder)]
-        log = folder / "chaos.log"
-        started_s = time.monotonic()
-        with log.open("wb") as stream:
-            subprocess.run([*command, *self.options], cwd=ROOT, env=self.environment(service, variant), stdout=stream, stderr=stream)
-        path = next(folder.rglob("report.json"), None)
-        report = json.loads(path.read_text()) if path else {"result": "no report", "findings": []}
-        errors = [finding for finding in report["findings"] if finding["severity"] == "error" and not finding["allowed"]]
-        return Outcome(
-            service=service,
-            variant=variant,
+        run = run_config(
+            self.folder / service.name / "chaos.toml",
+            name=f"{service.name}-{variant}",
             seed=seed,
-            result=report["result"],
-            errors=[(finding["kind"], finding.get("cause")) for finding in errors],
-            seconds=time.monotonic() - started_s,
-            path=path.with_suffix(".txt") if path else log,
+            options=self.options,
+            environment=self.environment(service, variant),
+            output=output,
         )
+        return Outcome(service=service, variant=variant, **attrs.asdict(run, recurse=False))
 
     def run_all(
         self, services: Sequence[S], *, variants: Sequence[str], seeds: Sequence[int], jobs: int, output: Path
     ) -> Iterator[Outcome]:
         """Runs the services, which must be built, and yields each outcome when its run ends."""
-        pool = ThreadPoolExecutor(jobs)
-        try:
-            runs = itertools.product(seeds, services, variants)
-            futures = [pool.submit(self.run_chaos, service, variant, seed, output) for seed, service, variant in runs]
-            for future in as_completed(futures):
-                yield future.result()
-        finally:
-            pool.shutdown(cancel_futures=True)  # After Ctrl-C, no further run starts.
+        runs = itertools.product(seeds, services, variants)
+        return in_parallel([functools.partial(self.run_chaos, service, variant, seed, output) for seed, service, variant in runs], jobs)
 
 
 def suite_command(suite: Suite[S]) -> click.Command:
@@ -134,7 +163,7 @@ def suite_command(suite: Suite[S]) -> click.Command:
     @click.command(
         help="Run each service with and without its bug under the default faults, and compare the findings with the expected ones."
     )
-    @click.option("--seeds", type=_parse_seeds, default="1,2,3", show_default=True, metavar="N,N", help="The seeds of the runs.")
+    @click.option("--seeds", type=parse_seeds, default="1,2,3", show_default=True, metavar="N,N", help="The seeds of the runs.")
     @click.option("--jobs", type=click.IntRange(min=1), default=os.cpu_count() or 1, show_default=True, help="The number of parallel runs.")
     @click.option("--only", type=click.Choice(VARIANTS), help="Run only the bugs, or only the twins.")
     @click.option(
@@ -162,7 +191,7 @@ def suite_command(suite: Suite[S]) -> click.Command:
     return command
 
 
-def _parse_seeds(text: str) -> list[int]:
+def parse_seeds(text: str) -> list[int]:
     return [int(seed) for seed in text.split(",")]
 
 

@@ -305,7 +305,7 @@ test-lowest: $(VENV)/.dev ## test with the lowest allowed dependency versions | 
 	@build/lowest/bin/pip install --quiet --no-warn-conflicts --only-binary :all: --requirement build/lowest/requirements.txt
 	@build/lowest/bin/python -m pytest $(BY_FILE) $(call setting,T)
 
-.PHONY: chaos-applications chaos-examples
+.PHONY: chaos-applications chaos-examples chaos-clients
 chaos-applications: $(VENV)/.dev ## test chaos runs on applications with known bugs | SEED=1,2,3
 	@$(PY) -m tests.applications.suite $(call option,SEED,--seeds)
 
@@ -319,6 +319,9 @@ chaos-advice: $(VENV)/.dev ## try the reports' advice in each library and framew
 
 chaos-examples: $(VENV)/.dev ## test chaos runs on the services in examples/ | SEED=1,2,3
 	@$(PY) -m tests.examples.suite $(call option,SEED,--seeds)
+
+chaos-clients: $(VENV)/.dev ## test old and current versions of eight client libraries | SEED=1,2,3
+	@$(PY) -m tests.client_table.suite $(call option,SEED,--seeds)
 
 .PHONY: pictures
 pictures: $(VENV)/.dev ## renew the tutorials' pictures (needs Chromium)

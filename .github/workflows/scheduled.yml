@@ -88,13 +88,17 @@ jobs:
   chaos:
     name: make ${{ matrix.target }}
     runs-on: ubuntu-latest
-    timeout-minutes: 180
+    timeout-minutes: 300
     strategy:
       fail-fast: false
       matrix:
-        target: [chaos-applications, chaos-examples, chaos-advice]
+        target: [chaos-applications, chaos-examples, chaos-advice, chaos-clients]
     steps:
       - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        if: matrix.target == 'chaos-clients' # The oldest versions of confluent-kafka run on Python 3.9.
+        with:
+          python-version: "3.9"
       - uses: actions/setup-python@v6
         with:
           python-version: "3.13"

@@ -1,0 +1,139 @@
+"""The client libraries with their current versions, and the public bugs that chaos runs should find in their earlier versions."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+
+import attrs
+
+SERVICES = Path(__file__).parent / "services"
+PLAIN = "plain"
+
+MODE_OPTIONS: Mapping[str, tuple[str, ...]] = {
+    PLAIN: (),
+    "transactional": ("--guarantee", "exactly-once"),
+    "keyless": ("--crash",),
+    "assign": (),
+    "pipelined": (),
+    "rack": (),
+}
+"""The chaos options of each mode. A service reads its mode from the variable MODE, and its first comment describes the modes."""
+
+
+@attrs.frozen
+class Library:
+    """A client library. Its service is in the folder of the same name, and `package` is its name in the toolchain's registry."""
+
+    name: str
+    toolchain: str
+    package: str
+    current: str
+    modes: tuple[str, ...] = (PLAIN,)
+
+
+LIBRARIES = {
+    each.name: each
+    for each in (
+        Library("java", "java", "kafka-clients", "4.4.0", (PLAIN, "assign", "rack")),
+        Library("confluent-kafka", "python", "confluent-kafka", "2.16.2", (PLAIN, "rack")),
+        Library("kafka-python", "python", "kafka-python", "3.0.13"),
+        Library("aiokafka", "python", "aiokafka", "0.15.0", (PLAIN, "transactional")),
+        Library("sarama", "go", "github.com/IBM/sarama", "1.62.0", (PLAIN, "pipelined", "rack")),
+        Library("franz-go", "go", "github.com/twmb/franz-go", "1.22.5", (PLAIN, "transactional", "keyless", "rack")),
+        Library("kafka-go", "go", "github.com/segmentio/kafka-go", "0.4.51"),
+        Library("kafkajs", "node", "kafkajs", "2.2.4"),
+    )
+}
+
+
+@attrs.frozen
+class Client:
+    """One version of a library, with the mode of its service and further chaos options."""
+
+    library: str
+    version: str
+    mode: str = PLAIN
+    options: tuple[str, ...] = attrs.field(default=(), converter=tuple)
+
+    @classmethod
+    def parse(cls, text: str) -> Client:
+        """Parses LIBRARY[@VERSION][:MODE]. The default is the current version in the plain mode. Raises `ValueError`."""
+        release, _, mode = text.partition(":")
+        name, _, version = release.partition("@")
+        if name not in LIBRARIES:
+            raise ValueError(f"There is no library {name!r}. Use one of {', '.join(LIBRARIES)}.")
+        library = LIBRARIES[name]
+        if mode and mode not in library.modes:
+            raise ValueError(f"The service for {name} has no mode {mode!r}. Use one of {', '.join(library.modes)}.")
+        if "/" in version:
+            raise ValueError(f"The version {version!r} contains a slash. Use a version that the library's registry has.")
+        return cls(name, version or library.current, mode or PLAIN)
+
+    @property
+    def folder(self) -> Path:
+        return SERVICES / self.library
+
+    @property
+    def chaos_options(self) -> tuple[str, ...]:
+        return (*MODE_OPTIONS[self.mode], *self.options)
+
+    @property
+    def is_current(self) -> bool:
+        return self.version == LIBRARIES[self.library].current
+
+    def __str__(self) -> str:
+        return f"{self.library}@{self.version}" + ("" if self.mode == PLAIN else f":{self.mode}")
+
+
+@attrs.frozen
+class Bug:
+    """A public bug. Its name ends with the number of its report in the library's own tracker."""
+
+    name: str
+    library: str
+    buggy_version: str
+    fixed_version: str
+    mode: str = PLAIN
+    options: tuple[str, ...] = ()
+    remaining_bug: str | None = None
+    """Another bug that the fixed version still has, and for which it may fail."""
+
+    @property
+    def buggy(self) -> Client:
+        return Client(self.library, self.buggy_version, self.mode, self.options)
+
+    @property
+    def fixed(self) -> Client:
+        return attrs.evolve(self.buggy, version=self.fixed_version)
+
+
+BUGS = {
+    each.name: each
+    for each in (
+        # The leader epoch rises past that of the last record read, and the consumer validates its position forever.
+        Bug("kafka-python-3106", "kafka-python", "3.0.5", "3.0.6"),
+        # The group coordinator dies or moves during a transaction, and the producer's sender task crashes.
+        Bug("aiokafka-1151", "aiokafka", "0.13.0", "0.14.0", "transactional"),
+        # The transaction coordinator's broker stays down, and the producer waits for that broker.
+        Bug("aiokafka-1134", "aiokafka", "0.12.0", "0.13.0", "transactional", remaining_bug="aiokafka-1151"),
+        # A connection breaks with several Produce requests in flight, and closing it deadlocks.
+        Bug("sarama-2129", "sarama", "1.31.1", "1.33.0", "pipelined"),
+        # The follower from which the consumer fetches restarts.
+        Bug("sarama-2090", "sarama", "1.30.1", "1.31.0", "rack"),
+        # A coordinator dies, and a transactional client keeps connecting to its cached address.
+        Bug("franz-go-239", "franz-go", "1.10.0", "1.21.3", "transactional"),
+        # A record without a key fails at once if no partition of its topic has a leader.
+        Bug("franz-go-1327", "franz-go", "1.21.2", "1.21.3", "keyless"),
+        # The leader changes again while the consumer retries the validation of an offset.
+        Bug("librdkafka-4425", "confluent-kafka", "2.2.0", "2.3.0"),
+        # A topic briefly vanishes from the metadata, and returns with the same leader epoch.
+        Bug("librdkafka-4804", "confluent-kafka", "2.6.1", "2.8.0"),
+        # The log is truncated and grows past the consumer's position, and the consumer skips the new records.
+        Bug("librdkafka-4162", "confluent-kafka", "2.0.2", "2.3.0", options=("--data-loss",)),
+        # A broker returns with the same id at another address.
+        Bug("kafkajs-453", "kafkajs", "1.10.0", "1.11.0"),
+        # A consumer that uses assign and commitAsync loses its coordinator, and never commits again.
+        Bug("java-13563", "java", "3.1.0", "3.2.0", "assign"),
+    )
+}

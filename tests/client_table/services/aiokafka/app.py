@@ -13,8 +13,13 @@ from aiokafka.errors import KafkaError
 BATCH_INTERVAL_S = 0.2
 GROUP = "copy"
 IS_TRANSACTIONAL = os.environ.get("MODE") == "transactional"
+CONNECTION = {"bootstrap_servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"].split(","), "client_id": "copy"}
 
 Batches = dict[TopicPartition, list[ConsumerRecord]]
+
+
+class Aborted(Exception):
+    """A transaction was aborted. A failed send leaves a gap in the sequence numbers, so the service needs a new producer."""
 
 
 class FinishBatch(ConsumerRebalanceListener):
@@ -49,6 +54,7 @@ async def copy_and_commit(consumer: AIOKafkaConsumer, producer: AIOKafkaProducer
 
 
 async def copy_in_transaction(consumer: AIOKafkaConsumer, producer: AIOKafkaProducer, batches: Batches) -> None:
+    """Raises `Aborted` after it has aborted a failed transaction, and has returned to the first records of the batches."""
     await producer.begin_transaction()
     try:
         await send(producer, batches)
@@ -59,6 +65,7 @@ async def copy_in_transaction(consumer: AIOKafkaConsumer, producer: AIOKafkaProd
         await producer.abort_transaction()  # After a fatal error this fails too, and the service exits.
         for partition, records in batches.items():
             consumer.seek(partition, records[0].offset)
+        raise Aborted from error
 
 
 async def poll(consumer: AIOKafkaConsumer) -> Batches:
@@ -69,25 +76,35 @@ async def poll(consumer: AIOKafkaConsumer) -> Batches:
         return {}
 
 
+async def start_producer() -> AIOKafkaProducer:
+    producer = AIOKafkaProducer(**CONNECTION, acks="all", enable_idempotence=True, transactional_id="copy" if IS_TRANSACTIONAL else None)
+    await producer.start()
+    return producer
+
+
 async def main() -> None:
     logging.basicConfig(level=logging.WARNING, format="%(asctime)s %(name)s %(message)s")
     stopping = asyncio.Event()
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stopping.set)
-    common = {"bootstrap_servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"].split(","), "client_id": "copy"}
-    producer = AIOKafkaProducer(**common, acks="all", enable_idempotence=True, transactional_id="copy" if IS_TRANSACTIONAL else None)
+    # The producer starts first, because that ends an open transaction of an earlier process, which may contain offsets.
+    producer = await start_producer()
     consumer = AIOKafkaConsumer(
-        **common, group_id=GROUP, auto_offset_reset="earliest", enable_auto_commit=False, isolation_level="read_committed"
+        **CONNECTION, group_id=GROUP, auto_offset_reset="earliest", enable_auto_commit=False, isolation_level="read_committed"
     )
     copying = asyncio.Lock()
     consumer.subscribe(["in"], listener=FinishBatch(copying))
     copy = copy_in_transaction if IS_TRANSACTIONAL else copy_and_commit
-    # The producer starts first, because that ends an open transaction of an earlier process, which may contain offsets.
-    async with producer, consumer:
+    async with consumer:
         while not stopping.is_set():
-            if batches := await poll(consumer):
-                async with copying:
-                    await copy(consumer, producer, batches)
+            try:
+                if batches := await poll(consumer):
+                    async with copying:
+                        await copy(consumer, producer, batches)
+            except Aborted:
+                await producer.stop()
+                producer = await start_producer()
             await asyncio.sleep(BATCH_INTERVAL_S)
+    await producer.stop()
 
 
 if __name__ == "__main__":

@@ -96,8 +96,10 @@ class Bug:
     fixed_version: str
     mode: str = PLAIN
     options: tuple[str, ...] = ()
+    finding: str | None = None
+    """The kind of error that shows this bug. Without it, any error counts."""
     remaining_bug: str | None = None
-    """Another bug that the fixed version still has, and for which it may fail."""
+    """Another bug of both versions. The fixed version may then fail, but not with `finding`."""
 
     @property
     def buggy(self) -> Client:
@@ -116,7 +118,7 @@ BUGS = {
         # The group coordinator dies or moves during a transaction, and the producer's sender task crashes.
         Bug("aiokafka-1151", "aiokafka", "0.13.0", "0.14.0", "transactional"),
         # The transaction coordinator's broker stays down, and the producer waits for that broker.
-        Bug("aiokafka-1134", "aiokafka", "0.12.0", "0.13.0", "transactional", remaining_bug="aiokafka-1151"),
+        Bug("aiokafka-1134", "aiokafka", "0.12.0", "0.13.0", "transactional", finding="stopped-working", remaining_bug="aiokafka-1151"),
         # A connection breaks with several Produce requests in flight, and closing it deadlocks.
         Bug("sarama-2129", "sarama", "1.31.1", "1.33.0", "pipelined"),
         # The follower from which the consumer fetches restarts.
@@ -132,7 +134,14 @@ BUGS = {
         # The log is truncated and grows past the consumer's position, and the consumer skips the new records.
         Bug("librdkafka-4162", "confluent-kafka", "2.0.2", "2.3.0", options=("--data-loss",)),
         # A broker returns with the same id at another address.
-        Bug("kafkajs-453", "kafkajs", "1.10.0", "1.11.0"),
+        Bug(
+            "kafkajs-453",
+            "kafkajs",
+            "1.10.0",
+            "1.11.0",
+            finding="stopped-working",
+            remaining_bug="a send to a topic without leaders reports success and loses its records",
+        ),
         # A consumer that uses assign and commitAsync loses its coordinator, and never commits again.
         Bug("java-13563", "java", "3.1.0", "3.2.0", "assign"),
     )

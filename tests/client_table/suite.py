@@ -35,6 +35,10 @@ class Case:
     client: Client
     bug: Bug | None = None
 
+    def shows_bug(self, run: Run) -> bool:
+        finding = self.bug.finding if self.bug else None
+        return run.result == "failed" and finding in (None, *(kind for kind, _ in run.errors))
+
     def __str__(self) -> str:
         return f"{self.bug.name} {self.role}" if self.bug else self.role
 
@@ -88,8 +92,8 @@ def summarize(cases: Sequence[Case], outcomes: Sequence[Outcome], first_seed: in
     """Returns the totals, and a line for each case whose outcome is not the expected one."""
     by_case = {case: [outcome for outcome in outcomes if outcome.client == case.client] for case in cases}
     totals = []
-    if buggy := [each for case, each in by_case.items() if case.role == "buggy"]:
-        failed_seeds = [{outcome.run.seed for outcome in each if outcome.run.result == "failed"} for each in buggy]
+    if buggy := [case for case in by_case if case.role == "buggy"]:
+        failed_seeds = [{outcome.run.seed for outcome in by_case[case] if case.shows_bug(outcome.run)} for case in buggy]
         totals.append(f"Bugs found with seed {first_seed}: {sum(first_seed in seeds for seeds in failed_seeds)} of {len(buggy)}")
         totals.append(f"Bugs found with any seed: {sum(bool(seeds) for seeds in failed_seeds)} of {len(buggy)}")
     for role in ("fixed", "current", "other"):
@@ -103,9 +107,10 @@ def _problem(case: Case, outcomes: Sequence[Outcome]) -> str | None:
     if not outcomes:
         return "not built"
     if case.role == "buggy":
-        return None if any(outcome.run.result == "failed" for outcome in outcomes) else "the bug was not found"
-    expected = {"passed", "failed"} if case.bug and case.bug.remaining_bug else {"passed"}
-    wrong = [outcome.run for outcome in outcomes if outcome.run.result not in expected and not outcome.is_confirmed]
+        return None if any(case.shows_bug(outcome.run) for outcome in outcomes) else "the bug was not found"
+    wrong = [outcome.run for outcome in outcomes if outcome.run.result != "passed" and not outcome.is_confirmed]
+    if case.bug and case.bug.remaining_bug:
+        wrong = [run for run in wrong if run.result != "failed" or case.shows_bug(run)]
     return ", ".join(f"{run.result} with seed {run.seed}" for run in wrong) or None
 
 

@@ -39,8 +39,8 @@ def row(folder: Path, first_cell: str) -> list[str]:
     return next(cells[3:] for cells in rows if cells[0] == first_cell)
 
 
-def outcome(client: Client, seed: int, result: str, *, is_confirmed: bool = False) -> Outcome:
-    return Outcome(client, Run(seed=seed, result=result, errors=[], seconds=1.0, path=Path()), is_confirmed)
+def outcome(client: Client, seed: int, result: str, *errors: str, is_confirmed: bool = False) -> Outcome:
+    return Outcome(client, Run(seed=seed, result=result, errors=[(kind, None) for kind in errors], seconds=1.0, path=Path()), is_confirmed)
 
 
 def test_every_library_has_a_service_with_its_modes() -> None:
@@ -54,7 +54,7 @@ def test_every_library_has_a_service_with_its_modes() -> None:
 def test_every_bug_names_a_mode_of_its_library() -> None:
     for bug in BUGS.values():
         assert bug.mode in LIBRARIES[bug.library].modes
-        assert bug.remaining_bug is None or BUGS[bug.remaining_bug].library == bug.library
+        assert bug.remaining_bug is None or bug.finding is not None
 
 
 def test_names_select_bugs_current_versions_and_other_versions() -> None:
@@ -75,7 +75,7 @@ def test_invalid_name_is_rejected(name: str, complaint: str) -> None:
 
 
 def test_summary_counts_bugs_by_seed_and_lists_unexpected_outcomes() -> None:
-    first, second = BUGS["kafkajs-453"], BUGS["java-13563"]
+    first, second = BUGS["sarama-2129"], BUGS["java-13563"]
     outcomes = [
         outcome(first.buggy, 1, "passed"),
         outcome(first.buggy, 2, "failed"),
@@ -87,6 +87,13 @@ def test_summary_counts_bugs_by_seed_and_lists_unexpected_outcomes() -> None:
     totals, problems = summarize(select_cases([first.name, second.name, "sarama", "kafka-go"]), outcomes, first_seed=1)
     assert [line.rpartition(": ")[2] for line in totals] == ["0 of 2", "1 of 2", "1 of 2", "0 of 2"]
     assert [line.rpartition(": ")[2] for line in problems] == ["the bug was not found", "failed with seed 1", "not built"]
+
+
+@pytest.mark.parametrize(("error", "problem"), [("input-lost", "the bug was not found"), ("stopped-working", "failed with seed 1")])
+def test_error_of_a_remaining_bug_counts_for_neither_version(error: str, problem: str) -> None:
+    cases = select_cases(["kafkajs-453"])
+    _, problems = summarize(cases, [outcome(case.client, 1, "failed", error) for case in cases], first_seed=1)
+    assert [line.rpartition(": ")[2] for line in problems] == [problem]
 
 
 def test_table_has_the_longest_recovery_of_the_last_run_of_each_seed(tmp_path: Path) -> None:

@@ -30,6 +30,8 @@ def configure_cluster(application: Application, options: Options, *, scratch: Pa
     replicas = min(3, options.node_count)
     settings = {
         **({} if options.like_kafka else {"broker.session.timeout.ms": str(SESSION_TIMEOUT_MS)}),
+        # An automatic election comes every five minutes, and would cure a stuck client just before the run's limit.
+        **({} if application.has_own_faults else {"auto.leader.rebalance.enable": "false"}),
         "num.partitions": "3",
         "min.insync.replicas": str(replicas // 2 + 1),
         "offsets.topic.num.partitions": "4",

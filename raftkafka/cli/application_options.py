@@ -111,7 +111,7 @@ _OPTIONS = (
     click.option(
         "--data-loss",
         is_flag=True,
-        help="End the default faults with an unclean election, which drops acknowledged records. "
+        help="Add an unclean election to the default faults. It drops acknowledged records. "
         "Only a consumer that compares leader epochs reads all the records that replace them.",
     ),
     click.option(

@@ -18,8 +18,9 @@ from jepsen_like.application.observations import Broker, Connection, FaultSpan, 
 from jepsen_like.chaos.nemesis import save_plan
 from raftkafka.cluster.faults.active_fault import FaultRecord
 from raftkafka.cluster.faults.plans import parse_plan
-from raftkafka.faults.kinds import KINDS, Runtime
+from raftkafka.faults.kinds import KINDS
 from raftkafka.faults.parser import parse_fault
+from raftkafka.protocol.api_keys import ApiKey, Runtime
 from tests.application.build import INVOICES, Run
 
 
@@ -76,20 +77,20 @@ def copying() -> Run:
 @pytest.mark.parametrize(
     ("seed", "last_faults"),
     [
-        (1, ["offline-partition leader:orders:0", "offline-topic leader:invoices"]),
-        (2, ["offline-partition leader:invoices:0", "offline-topic leader:orders"]),
+        (1, ["offline-partition leader:orders:0", "offline-topic leader:invoices", "incomplete-metadata any topic=orders"]),
+        (2, ["offline-partition leader:invoices:0", "offline-topic leader:orders", "incomplete-metadata any topic=invoices"]),
     ],
 )
 def test_round_has_every_leadership_fault_and_awaits_the_recovery_from_each(seed: int, last_faults: list[str]) -> None:
     trials = LeadershipPlan(copying().seen, RoundOptions(may_crash=True), seed=seed).trials()
     faults = faults_of(trials)
     of_processes = {"rolling-restart", "kill", "pause", "isolate"}
-    of_metadata = {"flap-leader", "reassign", "stale-metadata", "incomplete-metadata", "change-port"}
-    assert {fault.kind for fault in faults[:-2]} >= of_processes | of_metadata
-    assert [str(fault) for fault in faults[-2:]] == last_faults
+    of_metadata = {"flap-leader", "reassign", "stale-metadata", "change-port"}
+    assert {fault.kind for fault in faults[:-3]} == of_processes | of_metadata
+    assert [str(fault) for fault in faults[-3:]] == last_faults
     assert all(trial.awaits_recovery for trial in trials)
     assert [trial.steps[0].fault.kind for trial in trials if trial.duration is Duration.UNTIL_RECOVERED] == ["kill", "pause"]
-    assert [step.fault.kind for step in trials[-1].meanwhile] == ["kill-instance"]
+    assert [step.fault.kind for step in trials[-2].meanwhile] == ["kill-instance"]
 
 
 def test_round_without_crashes_restarts_no_instance_and_says_so() -> None:
@@ -98,12 +99,20 @@ def test_round_without_crashes_restarts_no_instance_and_says_so() -> None:
     assert any("restart of the application" in text for text in plan.untested())
 
 
+def test_elections_overtake_the_validation_of_a_consumer_that_validates() -> None:
+    seen = copying().seen
+    seen.versions["billing"] = {ApiKey.OFFSET_FOR_LEADER_EPOCH: {4}}
+    elections, *rejections = LeadershipPlan(seen, RoundOptions(), seed=1).trials()[0].steps
+    assert {step.fault.requests.api for step in rejections} == {"OffsetForLeaderEpoch"}
+    assert all(0 < step.at_s < step.at_s + step.duration_s < elections.duration_s for step in rejections)
+
+
 def test_round_loses_records_only_with_consent() -> None:
     careful = LeadershipPlan(copying().seen, RoundOptions(), seed=1)
     assert not any(KINDS[fault.kind].loses_records for fault in faults_of(careful.trials()))
     assert any("--data-loss" in text for text in careful.untested())
     consenting = LeadershipPlan(copying().seen, RoundOptions(may_lose_data=True), seed=1)
-    assert str(faults_of(consenting.trials())[-1]) == "truncate-and-regrow leader:orders:0 2000 ms"
+    assert str(faults_of(consenting.trials())[-2]) == "truncate-and-regrow leader:orders:0 2000 ms"
 
 
 def test_round_keeps_the_ports_that_the_user_has_chosen_and_says_so() -> None:

@@ -16,8 +16,11 @@ from jepsen_like.application.faults.followers import consumer_racks
 from jepsen_like.application.faults.instance_plan import DOWN_S
 from jepsen_like.application.faults.trials import Duration, Trial, step_of, usage_of
 from jepsen_like.application.observations import Observations, Partition
+from raftkafka.protocol.api_keys import ApiKey
 
-FLAPPING_S = 5.0
+FLAPPING_S = 8.0
+_LAGGING_LEADER_ERRORS = ("UNKNOWN_LEADER_EPOCH", "NOT_LEADER_OR_FOLLOWER")
+"""What a broker returns if the client has learned of its election before the broker itself."""
 REASSIGNED_S = 3.0
 OFFLINE_S = 5.0
 """How long a partition has no leader at least. That outlasts the few quick retries with which some libraries give up."""
@@ -46,6 +49,7 @@ class LeadershipPlan:
         self._options = options
         self._rng = Random(f"leadership faults {seed}")
         self._is_odd_seed = seed % 2 == 1
+        self._validates_positions = any(ApiKey.OFFSET_FOR_LEADER_EPOCH in versions for versions in seen.versions.values())
         self._consumer_racks = consumer_racks(seen)
         self._used = used_partitions(seen)
         delivered = {delivery.partition for delivery in since(seen.deliveries, seen.measured.steady_s)}
@@ -63,10 +67,11 @@ class LeadershipPlan:
             self._reassignment(),
             *self._absences(),
             self._isolation(),
-            *self._wrong_metadata(),
+            *self._stale_metadata(),
             *self._new_address(),
             *self._outages(),
             *self._truncation(),
+            *self._incomplete_metadata(),
         ]
 
     def untested(self) -> list[str]:
@@ -75,6 +80,9 @@ class LeadershipPlan:
         if self._usage.is_group_member:
             silent = "group coordinator" if self._is_odd_seed else "partition leader"
             texts.append(f"A silent {silent}, unless it happened to be on the paused broker. The next seed aims at one.")
+        if self._read and self._written:
+            role = "writes" if self._is_odd_seed else "reads"
+            texts.append(f"Metadata that lacks a topic which the application {role}. The next seed aims at one.")
         if not self._options.may_crash:
             texts.append("A restart of the application while a topic has no leader, because the run may not crash it.")
         if not self._options.may_change_ports:
@@ -86,8 +94,13 @@ class LeadershipPlan:
         return texts
 
     def _flapping(self) -> Trial:
-        step = step_of("flap-leader all 300 ms", self._rng, duration_s=FLAPPING_S)
-        return Trial(steps=[step], purpose="quick successive leader elections", attempts=1, awaits_recovery=True)
+        """Returns quick elections. In their middle half, a consumer's validation of its position fails, so that an election overtakes it."""
+        steps = [step_of("flap-leader all 300 ms", self._rng, duration_s=FLAPPING_S)]
+        quarter_s = FLAPPING_S / 4
+        for number, error in enumerate(_LAGGING_LEADER_ERRORS if self._validates_positions else (), start=1):
+            text = f"inject-error all api=OffsetForLeaderEpoch error={error}"
+            steps.append(step_of(text, self._rng, at_s=number * quarter_s, duration_s=quarter_s))
+        return Trial(steps=steps, purpose="quick successive leader elections", attempts=1, awaits_recovery=True)
 
     def _follower_faults(self) -> list[Trial]:
         """Returns the faults of a follower from which the application fetches. They follow the elections, which spread the leaders."""
@@ -133,17 +146,21 @@ class LeadershipPlan:
         step = step_of(f"isolate {self._any_leader(self._used)}", self._rng, duration_s=self._detection_s())
         return Trial(steps=[step], purpose="a broker that is isolated from the other nodes", attempts=1, awaits_recovery=True)
 
-    def _wrong_metadata(self) -> list[Trial]:
-        """Returns outdated and then incomplete metadata. An application may exit if a broker says that its topics do not exist."""
+    def _stale_metadata(self) -> list[Trial]:
         if not self._used:
             return []
         partition = self._rng.choice(self._read or self._used)
-        stale = step_of(f"stale-metadata follower:{partition.topic}:{partition.number}", self._rng, duration_s=METADATA_S)
-        incomplete = step_of("incomplete-metadata any", self._rng, duration_s=METADATA_S)
-        return [
-            Trial(steps=[stale], purpose="outdated metadata", attempts=1, duration=Duration.FROM_EFFECT),
-            Trial(steps=[incomplete], purpose="incomplete metadata", attempts=1, duration=Duration.FROM_EFFECT, allows_exits=True),
-        ]
+        step = step_of(f"stale-metadata follower:{partition.topic}:{partition.number}", self._rng, duration_s=METADATA_S)
+        return [Trial(steps=[step], purpose="outdated metadata", attempts=1, duration=Duration.FROM_EFFECT)]
+
+    def _incomplete_metadata(self) -> list[Trial]:
+        """Returns the loss of one topic from the metadata. If a producer lost its topic too, its exit would hide a stuck consumer."""
+        first, second = self._in_order_of_the_seed()
+        if not first and not second:
+            return []
+        topic = self._rng.choice(first or second).topic
+        step = step_of(f"incomplete-metadata any topic={topic}", self._rng, duration_s=METADATA_S)
+        return [Trial(steps=[step], purpose="incomplete metadata", attempts=1, duration=Duration.FROM_EFFECT, allows_exits=True)]
 
     def _new_address(self) -> list[Trial]:
         if not self._options.may_change_ports:
@@ -160,7 +177,7 @@ class LeadershipPlan:
 
     def _outages(self) -> list[Trial]:
         """Returns a partition and then a topic without a leader. An instance restarts in the latter, which also causes a rebalance."""
-        first, second = (self._read, self._written) if self._is_odd_seed else (self._written, self._read)
+        first, second = self._in_order_of_the_seed()
         if not first and not second:
             return []
         partition = self._rng.choice(first or second)
@@ -173,6 +190,9 @@ class LeadershipPlan:
             Trial(steps=[whole_topic], purpose="a topic without leaders", duration=Duration.FROM_EFFECT, meanwhile=restart),
         ]
         return [attrs.evolve(trial, attempts=1, allows_exits=True) for trial in trials]
+
+    def _in_order_of_the_seed(self) -> tuple[list[Partition], list[Partition]]:
+        return (self._read, self._written) if self._is_odd_seed else (self._written, self._read)
 
     def _detection_s(self) -> float:
         """Returns how long a broker must be silent until the controller has replaced it."""

@@ -389,6 +389,14 @@ CRASHED = Kind(
     "the application's output. If a supervisor restarts it by design, use --allow application-crashed.",
     remedy="retry-errors",
 )
+EXITED_IN_OUTAGE = Kind(
+    name="exited-in-outage",
+    severity=Severity.WARNING,
+    summary="the application exited while a topic was briefly unusable",
+    advice="The run restarted it, as a supervisor would. To keep it running, retry for longer than a failover takes. application.log has "
+    "the application's output.",
+    remedy="retry-errors",
+)
 FAILED_SHUTDOWN = Kind(
     name="failed-shutdown",
     summary="the application reported a failure after SIGTERM",

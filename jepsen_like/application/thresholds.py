@@ -18,6 +18,8 @@ FENCED_S = 15.0
 """A zombie learns within this time that it was fenced. Exiting is then correct."""
 BEFORE_EXIT_S = 5.0
 """A fault or an error response this shortly before the exit of a process is taken as its cause."""
+EXIT_AFTER_OUTAGE_S = 60.0
+"""An outage explains an exit for this long after its end. A client may be in a backoff, and a framework needs time to shut down."""
 MAX_RESTARTS = 4
 """How often an instance that fails by itself is restarted. More failures mean that it cannot get past something."""
 CONTROL_TIMEOUT_S = 120.0

@@ -106,6 +106,8 @@ class Kind:
     holds_messages: bool = False
     disrupts_clients: bool = False
     """Whether it affects every client of its nodes, in a way that the nodes cannot record."""
+    excuses_exits: bool = False
+    """Whether a correct client may give up in it, because its topic is unusable for longer than some libraries retry."""
     stays_until_healed: bool = False
     """Whether its effect on real processes outlasts its duration."""
 
@@ -183,7 +185,7 @@ _holding = partial(Kind, only=_SIMULATOR, amount=_RELEASE_DELAY, options=("messa
 _refusal = partial(Kind, only=_SIMULATOR, amount=_PORT, min_nodes=2, is_lasting=True, refuses_connections=True)
 _crash = partial(Kind, exit=Exit.UNCLEAN)
 _isolation = partial(Kind, min_nodes=2, needs_detection=True, isolates_node=True)
-_offline = partial(Kind, target="leader", duration_s=(3, 8), only=_REAL, exit=Exit.GRACEFUL, disrupts_clients=True)
+_offline = partial(Kind, target="leader", duration_s=(3, 8), only=_REAL, exit=Exit.GRACEFUL, disrupts_clients=True, excuses_exits=True)
 _on_metadata = partial(Kind, duration_s=(3, 6), only=_REAL, needs=Needs.CONTROL_SOCKET, disrupts_clients=True)
 _on_clients = partial(Kind, only=_REAL, needs=_FILE, disrupts_clients=True)
 
@@ -282,6 +284,7 @@ _TABLE = {
             amount=_ms(2_000, high=HOUR_MS),
             needs=Needs.CONTROL_SOCKET,
             loses_records=True,
+            excuses_exits=True,
         ),
         "election-timeout": Kind("let the Raft election timer of a node expire now; a leader has none", only=_SIMULATOR),
     },
@@ -292,7 +295,9 @@ _TABLE = {
             amount=_ms(1_000),
             moves_leaders=True,
         ),
-        "incomplete-metadata": _on_metadata("make the clients ask a broker that responds as if topics did not exist", options=("topic",)),
+        "incomplete-metadata": _on_metadata(
+            "make the clients ask a broker that responds as if topics did not exist", options=("topic",), excuses_exits=True
+        ),
         "change-port": Kind(
             "restart a broker gracefully on other ports, with its id and its leaderships, and later on its own ports again",
             "leader",

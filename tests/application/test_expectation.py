@@ -8,7 +8,7 @@ import pytest
 from jepsen_like.application.logs import Logs
 from jepsen_like.application.measuring.measurements import Measurements
 from jepsen_like.application.measuring.setup_problems import SetupProblem, Symptom
-from jepsen_like.application.observations import End, Partition, Process
+from jepsen_like.application.observations import End, FaultSpan, Partition, Process
 from jepsen_like.application.outputs.expectation import expectation_of
 from jepsen_like.application.outputs.settings import Guarantee, Match, Range
 from jepsen_like.application.pipeline import Traces
@@ -234,3 +234,19 @@ def test_port_clash_is_no_finding(run: Run) -> None:
     run.seen.processes.append(Process(instance=2, at_s=0, until_s=22, end=End.EXITED, exit_code=1))
     found = after_setup_problem(run, Symptom.EXITED, log="Web server failed to start. Port 8080 was already in use.\n")
     assert (found.result, found.findings, "{port}" in found.reason) == (Result.UNKNOWN, [], True)
+
+
+@pytest.mark.parametrize(
+    ("kind", "exit_s", "expected"),
+    [
+        ("offline-topic", 35, {"exited-in-outage": 1}),
+        ("offline-topic", 330, {"application-crashed": 1}),
+        ("kill-instance-in-outage", 35, {}),
+    ],
+)
+def test_restart_after_an_outage_of_the_brokers_hides_no_exit(kind: str, exit_s: float, expected: dict[str, int]) -> None:
+    run = working()
+    run.seen.faults.append(FaultSpan(kind=kind, text=kind, at_s=30, until_s=36))
+    run.seen.processes += [Process(instance=1, at_s=0, until_s=exit_s, end=End.EXITED, exit_code=1, may_fail=True)]
+    run.seen.processes += [Process(instance=1, at_s=exit_s + 1)]
+    assert run.found() == expected

@@ -9,8 +9,9 @@ from jepsen_like.application import kinds
 from jepsen_like.application.activity import of_instance
 from jepsen_like.application.findings import Incident, fault_during
 from jepsen_like.application.observations import NORMAL_CODES, End, Observations, Process, Request, error_name
-from jepsen_like.application.thresholds import BEFORE_EXIT_S, FENCED_S, GRACE_S
+from jepsen_like.application.thresholds import BEFORE_EXIT_S, EXIT_AFTER_OUTAGE_S, FENCED_S, GRACE_S
 from raftkafka.base.errors import ErrorCode
+from raftkafka.faults.kinds import KINDS
 from raftkafka.protocol.api_keys import ApiKey
 
 _FENCING_CODES = (
@@ -34,7 +35,9 @@ def check_processes(seen: Observations) -> Iterator[Incident]:
     for process in seen.processes:
         if process.end is End.STOPPED:
             yield from _check_shutdown(seen, process)
-        elif process.end is End.EXITED and not process.may_fail and not is_fenced_zombie(seen, process):
+        elif process.end is End.EXITED and process.may_fail:
+            yield from _check_exit_in_outage(seen, process)
+        elif process.end is End.EXITED and not is_fenced_zombie(seen, process):
             if not process.exit_code:
                 yield from _check_successful_exit(seen, process)
             elif not _was_restarted_after_forced_abort(seen, process):
@@ -88,6 +91,23 @@ def _check_crash(seen: Observations, process: Process, exit_code: int) -> Iterat
     if process is starts[-1] and failure_count > 1:
         example = f"{_subject(seen, process)} had failed {failure_count} times, and the run ended."
         yield Incident(kind=kinds.GAVE_UP, client=None, fault=fault, example=example)
+
+
+def _check_exit_in_outage(seen: Observations, process: Process) -> Iterator[Incident]:
+    """Reports a process that gave up in an outage of the brokers. The long faults of an instance are meant to outlast its timeouts.
+
+    An exit long after the outage is an error: the client was stuck on a healthy cluster until a timeout, and only the restart cured it.
+    """
+    earlier = [fault for fault in seen.faults if fault.at_s <= process.until_s and fault.kind != "kill-instance"]
+    if not earlier or not KINDS[earlier[-1].kind].excuses_exits:
+        return
+    outage = earlier[-1]
+    late_s = process.until_s - outage.until_s
+    is_late = late_s > EXIT_AFTER_OUTAGE_S
+    when = f", {late_s:.0f} s after the cluster had recovered" if is_late else ""
+    example = f"{_subject(seen, process)} {_exit_text(process.exit_code) if process.exit_code else 'exited with code 0'}{when}."
+    example += _last_error_text(seen, process) + _output_text(process)
+    yield Incident(kind=kinds.CRASHED if is_late else kinds.EXITED_IN_OUTAGE, client=None, fault=outage, example=example)
 
 
 def _check_successful_exit(seen: Observations, process: Process) -> Iterator[Incident]:

@@ -24,12 +24,10 @@ from jepsen_like.application.running.watch import Watch
 from raftkafka.cluster.faults.active_fault import ACTIONS, ActiveFault
 from raftkafka.cluster.faults.targets import Target
 from raftkafka.cluster.layout import ClusterError
-from raftkafka.faults.kinds import MOMENTS
+from raftkafka.faults.kinds import KINDS, MOMENTS
 
 _AFTER_SESSION_S = 0.5
 """How much longer than its session timeout a group member is paused at least."""
-_EXCUSING_KINDS = ("offline-partition", "offline-topic", "incomplete-metadata", "truncate-and-regrow")
-"""The faults of the brokers in which a correct application may give up and exit."""
 _HELD_BEFORE_KILL_MS = 15_000
 """Long enough that a client does not get to react to a held request before the kill."""
 _HELD_BEFORE_PAUSE_MS = 1_000
@@ -57,7 +55,7 @@ class InstanceFaults:
             "kill-instance-in-outage": self._kill_in_outage,
             "restart-instance": self._restart,
             "pause-instance": self._pause,
-            **dict.fromkeys(_EXCUSING_KINDS, self._inject_excusing_exits),
+            **{name: self._inject_excusing_exits for name, kind in KINDS.items() if kind.excuses_exits},
         }
 
     # --- the actions

@@ -160,7 +160,7 @@ class LeadershipPlan:
             return []
         topic = self._rng.choice(first or second).topic
         step = step_of(f"incomplete-metadata any topic={topic}", self._rng, duration_s=METADATA_S)
-        return [Trial(steps=[step], purpose="incomplete metadata", attempts=1, duration=Duration.FROM_EFFECT, allows_exits=True)]
+        return [Trial(steps=[step], purpose="incomplete metadata", attempts=1, duration=Duration.FROM_EFFECT)]
 
     def _new_address(self) -> list[Trial]:
         if not self._options.may_change_ports:
@@ -173,7 +173,7 @@ class LeadershipPlan:
         if not self._options.may_lose_data or not self._read:
             return []
         step = step_of(f"truncate-and-regrow {self._any_leader(self._read)}", self._rng, duration_s=REGROWTH_LIMIT_S)
-        return [Trial(steps=[step], purpose="a log that is truncated and grows again", attempts=1, awaits_recovery=True, allows_exits=True)]
+        return [Trial(steps=[step], purpose="a log that is truncated and grows again", attempts=1, awaits_recovery=True)]
 
     def _outages(self) -> list[Trial]:
         """Returns a partition and then a topic without a leader. An instance restarts in the latter, which also causes a rebalance."""
@@ -185,11 +185,10 @@ class LeadershipPlan:
         one_partition = step_of(f"offline-partition {leader_of(partition)}", self._rng, duration_s=OFFLINE_S)
         whole_topic = step_of(f"offline-topic leader:{topic}", self._rng, duration_s=OFFLINE_S)
         restart = [step_of("kill-instance", self._rng, duration_s=DOWN_S)] if self._options.may_crash else []
-        trials = [
-            Trial(steps=[one_partition], purpose="a partition without a leader", duration=Duration.FROM_EFFECT),
-            Trial(steps=[whole_topic], purpose="a topic without leaders", duration=Duration.FROM_EFFECT, meanwhile=restart),
+        return [
+            Trial(steps=[one_partition], purpose="a partition without a leader", attempts=1, duration=Duration.FROM_EFFECT),
+            Trial(steps=[whole_topic], purpose="a topic without leaders", attempts=1, duration=Duration.FROM_EFFECT, meanwhile=restart),
         ]
-        return [attrs.evolve(trial, attempts=1, allows_exits=True) for trial in trials]
 
     def _in_order_of_the_seed(self) -> tuple[list[Partition], list[Partition]]:
         return (self._read, self._written) if self._is_odd_seed else (self._written, self._read)

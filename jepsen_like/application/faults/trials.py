@@ -12,7 +12,7 @@ import attrs
 from jepsen_like.application.activity import since
 from jepsen_like.application.observations import Observations, Send
 from raftkafka.cluster.faults.plans import Step
-from raftkafka.faults.kinds import Runtime
+from raftkafka.faults.kinds import KINDS, Runtime
 from raftkafka.faults.parser import parse_fault
 
 MAX_ATTEMPTS = 3
@@ -48,14 +48,17 @@ class Trial:
     duration: Duration = Duration.FIXED
     meanwhile: Sequence[Step] = ()
     """The faults that happen while a trial with `Duration.FROM_EFFECT` is in effect."""
-    allows_exits: bool = False
-    """Whether a correct application may give up and exit. It is then restarted."""
     aims_at_serving_follower: bool = False
     """Whether the target of its steps is replaced by a follower from which the application fetches at that time."""
     awaits_recovery: bool = attrs.field(default=attrs.Factory(lambda trial: trial.duration is not Duration.FIXED, takes_self=True))
     """Whether the application must have resumed all its work before it, and must do so again after it."""
     needs_commits: bool = False
     """Whether the application has recovered only when it has committed, however rarely it does that."""
+
+    @property
+    def allows_exits(self) -> bool:
+        """Whether the run restarts an instance that exits, until the application has recovered."""
+        return any(KINDS[step.fault.kind].excuses_exits for step in self.steps)
 
 
 @attrs.frozen(kw_only=True)

@@ -19,6 +19,7 @@ from jepsen_like.application.running.watch import Watch
 from raftkafka.base.errors import ErrorCode
 
 FEW_INPUTS = "the input file had too few lines left"
+_LONGEST_LOOK_INTERVAL_S = 2.0
 _PENDING_INPUTS_S = 60.0
 """Older inputs are not searched for a sequence, because that would read all inputs at every poll."""
 
@@ -57,8 +58,14 @@ class RecoveryWait:
         usual_s += thresholds.STUCK_COMMIT_INTERVALS * commit_interval_s
         slowest = Activity("work", math.inf)
 
+        next_look_s = since_s
+
         def is_over(seen: Observations) -> bool:
-            nonlocal slowest
+            nonlocal slowest, next_look_s
+            if time.time() < next_look_s:
+                return False
+            # Each look reads everything since the fault, so a long wait looks less often. The result has the times of the requests.
+            next_look_s = time.time() + min(_LONGEST_LOOK_INTERVAL_S, (time.time() - since_s) / 20)
             activities = [*activities_since(seen, work, since_s), *self._processing(since_s)]
             slowest = max(activities, key=lambda each: (each.resumed_s, each.is_due), default=Activity("work", since_s))
             # Each partition needs a moment to get new records.

@@ -18,9 +18,9 @@ from jepsen_like.application.observations import Broker, Connection, FaultSpan, 
 from jepsen_like.chaos.nemesis import save_plan
 from raftkafka.cluster.faults.active_fault import FaultRecord
 from raftkafka.cluster.faults.plans import parse_plan
-from raftkafka.faults.kinds import KINDS
+from raftkafka.faults.kinds import KINDS, Runtime
 from raftkafka.faults.parser import parse_fault
-from raftkafka.protocol.api_keys import ApiKey, Runtime
+from raftkafka.protocol.api_keys import ApiKey
 from tests.application.build import INVOICES, Run
 
 

@@ -94,7 +94,7 @@ class LeadershipPlan:
         return texts
 
     def _flapping(self) -> Trial:
-        """Returns quick elections. In their middle half, a consumer's validation of its position fails, so that an election overtakes it."""
+        """Returns quick elections. For a while, a consumer's validation of its position fails, so that an election overtakes it."""
         steps = [step_of("flap-leader all 300 ms", self._rng, duration_s=FLAPPING_S)]
         quarter_s = FLAPPING_S / 4
         for number, error in enumerate(_LAGGING_LEADER_ERRORS if self._validates_positions else (), start=1):

@@ -250,3 +250,13 @@ def test_restart_after_an_outage_of_the_brokers_hides_no_exit(kind: str, exit_s:
     run.seen.processes += [Process(instance=1, at_s=0, until_s=exit_s, end=End.EXITED, exit_code=1, may_fail=True)]
     run.seen.processes += [Process(instance=1, at_s=exit_s + 1)]
     assert run.found() == expected
+
+
+def test_later_fault_does_not_hide_an_exit_in_an_outage() -> None:
+    run = working()
+    run.seen.faults += [FaultSpan(kind=kind, text=kind, at_s=at_s, until_s=36) for kind, at_s in (("offline-topic", 30), ("pause", 31))]
+    run.seen.processes += [
+        Process(instance=1, at_s=0, until_s=35, end=End.EXITED, exit_code=1, may_fail=True),
+        Process(instance=1, at_s=36),
+    ]
+    assert run.found() == {"exited-in-outage": 1}

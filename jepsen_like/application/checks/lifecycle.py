@@ -21,6 +21,7 @@ _FENCING_CODES = (
     ErrorCode.PRODUCER_FENCED,
     ErrorCode.INVALID_PRODUCER_EPOCH,
 )
+_LONG_INSTANCE_FAULTS = ("kill-instance-in-outage", "pause-instance")
 _SIGNAL_BASE = 128
 """A shell, the JVM and a container engine report a signal as this number plus that of the signal."""
 _COMPOSE_CANCELLED = 130
@@ -98,10 +99,14 @@ def _check_exit_in_outage(seen: Observations, process: Process) -> Iterator[Inci
 
     An exit long after the outage is an error: the client was stuck on a healthy cluster until a timeout, and only the restart cured it.
     """
-    earlier = [fault for fault in seen.faults if fault.at_s <= process.until_s and fault.kind != "kill-instance"]
-    if not earlier or not KINDS[earlier[-1].kind].excuses_exits:
+    earlier = [fault for fault in seen.faults if fault.at_s <= process.until_s]
+    outages = [fault for fault in earlier if KINDS[fault.kind].excuses_exits]
+    is_in_long_fault = any(fault.kind in _LONG_INSTANCE_FAULTS and process.until_s <= fault.until_s for fault in earlier)
+    was_restarted = any(other.instance == process.instance and other.at_s > process.at_s for other in seen.processes)
+    has_finished = not process.exit_code and not was_restarted
+    if not outages or is_in_long_fault or has_finished:
         return
-    outage = earlier[-1]
+    outage = outages[-1]
     late_s = process.until_s - outage.until_s
     is_late = late_s > EXIT_AFTER_OUTAGE_S
     when = f", {late_s:.0f} s after the cluster had recovered" if is_late else ""

@@ -83,8 +83,16 @@ class InstanceFaults:
             self._start_again(fault, instance)
 
     def _inject_excusing_exits(self, fault: ActiveFault) -> None:
-        with self._instances.allowed_to_fail():
-            ACTIONS[fault.spec.kind](fault)
+        """Injects a fault of the brokers. The outage continues after its action, until its nodes have recovered."""
+        record = fault.record
+
+        def is_recent() -> bool:
+            over_s = record.recovered_s or record.ended_s or time.time()
+            return bool(record.began_s) and time.time() < over_s + thresholds.EXIT_AFTER_OUTAGE_S
+
+        for instance in self._instances.all:
+            instance.excuse_while(is_recent)
+        ACTIONS[fault.spec.kind](fault)
 
     def _restart(self, fault: ActiveFault) -> None:
         with self._victim(fault, "gracefully restart instance {}") as instance:

@@ -28,8 +28,8 @@ class Instance:
         self.number = number
         self.lock = threading.RLock()
         self.is_closed = False
-        self._excuses: list[object] = []
-        """The reasons why an exit is acceptable now, such as a long outage. The instance is then restarted, however often it fails."""
+        self._excuses: list[Callable[[], bool]] = []
+        """Each says whether an exit is acceptable now, as in a long outage. The instance is then restarted, however often it fails."""
         self.failure_count = 0
         """How often it has exited by itself while that was not acceptable."""
         self._launcher = launcher
@@ -41,13 +41,20 @@ class Instance:
 
     @property
     def may_fail(self) -> bool:
-        return bool(self._excuses)
+        return any(excuse() for excuse in list(self._excuses))
+
+    def excuse_while(self, condition: Callable[[], bool]) -> None:
+        """Excuses an exit whenever a condition holds."""
+        self._excuses.append(condition)
 
     @contextlib.contextmanager
     def allowed_to_fail(self) -> Iterator[None]:
         """Excuses an exit within the block. A correct application may give up in a long outage, and rely on its supervisor."""
-        excuse = object()
-        self._excuses.append(excuse)
+
+        def excuse() -> bool:
+            return True
+
+        self.excuse_while(excuse)
         try:
             yield
         finally:

@@ -35,7 +35,7 @@ class Nemesis(threading.Thread):
     """Executes a fault plan.
 
     `records` has the target and the times of each fault, and `log` has a line for each action. `crashes` lists the nodes that exited
-    unexpectedly, which the history does not show, and `skipped` the faults that could not begin.
+    unexpectedly, which the history does not show, and `skipped` the faults that could not begin or were not completed.
     """
 
     def __init__(
@@ -108,8 +108,7 @@ class Nemesis(threading.Thread):
 
     def failed(self, step: Step, error: ClusterError, *, has_begun: bool) -> None:
         self.note(f"{step.fault.kind}: {'not completed' if has_begun else 'skipped'}: {error}")
-        if not has_begun:
-            self.skipped.append(f"{step.fault}: {error}")
+        self.skipped.append(f"{step.fault}: {'it was not completed: ' if has_begun else ''}{error}")
 
     def over(self, record: FaultRecord) -> None:
         """A fault that has not recovered has no end in the history, so it lasts until the end of the run."""

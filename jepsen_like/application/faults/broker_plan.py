@@ -22,6 +22,7 @@ from raftkafka.cluster.faults.plans import Step
 
 SESSION_TIMEOUT_MS = 2_500
 """The brokers' session timeout. It lets a leader that has lost its followers acknowledge records for longer than `LAG_MS`."""
+BALANCING_KEY = "auto.leader.rebalance.enable"
 LAG_MS = 1_500
 """How long a leader keeps running without its followers. It begins with a Produce request, which the leader must acknowledge."""
 BRIEF_S = 1.5

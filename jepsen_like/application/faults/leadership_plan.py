@@ -89,6 +89,10 @@ class LeadershipPlan:
             texts.append("A broker that returns at another address, because --port fixes the ports.")
         if self._read and not self._options.may_lose_data:
             texts.append("A log that is truncated and grows again before a consumer returns. That needs --data-loss.")
+        if self._options.may_lose_data and not self._read:
+            texts.append("A log that is truncated and grows again, because the application reads no topic.")
+        if self._read and not self._validates_positions:
+            texts.append("An election during the validation of a position, because no consumer had sent OffsetForLeaderEpoch.")
         for rack in sorted(self._consumer_racks - self._options.racks):
             texts.append(f"Fetching from a follower in the rack {rack[:100]!r}, because no broker is in it. Name it in --racks.")
         return texts

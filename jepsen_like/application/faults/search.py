@@ -16,7 +16,7 @@ import attrs
 
 from jepsen_like.application import thresholds
 from jepsen_like.application.checks.exposures import Exposure, was_hit_by_crash
-from jepsen_like.application.faults.broker_plan import BrokerPlan
+from jepsen_like.application.faults.broker_plan import BALANCING_KEY, BrokerPlan
 from jepsen_like.application.faults.instance_plan import DOWN_S, InstancePlan, outage_s_of
 from jepsen_like.application.faults.leadership_plan import LeadershipPlan, RoundOptions
 from jepsen_like.application.faults.recovery import FEW_INPUTS
@@ -86,6 +86,11 @@ class Search:
         """The faults of the first round."""
         self._skipping_reason = "the faults ended early"
         self._has_tried_essentials = False
+        if BALANCING_KEY not in options.settings:
+            self._runner.untested.append(
+                f"Automatic leader balancing, because its elections would cure a stuck client. To keep it off with --plan, add "
+                f"--set {BALANCING_KEY}=false."
+            )
 
     def run(self, ending: Ending) -> None:
         """Injects all faults, and adds to `ending` what they could not test. Raises `ApplicationEnded`."""

@@ -138,8 +138,9 @@ class TrialRunner:
         self._has_recovered = True
         if not faults:
             return
+        # Of overlapping faults, the recovery belongs to the one that ended last.
         try:
-            self._note(self._recovery.measure(fault_s=faults[-1].at_s))
+            self._note(self._recovery.measure(fault_s=max(faults, key=lambda fault: fault.until_s).at_s))
         except NotMeasured as error:
             self.untested.append(f"The recovery from some faults of the brokers, because {error}.")
 

@@ -175,7 +175,8 @@ class ActiveFault:
             self.undo,
             resume=self.undo.resume | conditions.paused,
             start=self.undo.start | conditions.down,
-            restart=self.undo.restart | set(conditions.free_bytes) | set(conditions.moved_listeners),
+            restart=self.undo.restart | set(conditions.free_bytes),
+            move_back=self.undo.move_back | set(conditions.moved_listeners),
         )
         # Rules need no record, because they exist only in nodes that exit together with this process.
         if undo != self.undo or (self.entry is None and attrs.evolve(conditions, rules={}) != Conditions()):

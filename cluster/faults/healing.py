@@ -22,7 +22,7 @@ from raftkafka.cluster.faults.topic_restore import await_reassignments, restore_
 from raftkafka.cluster.hints import advise, listed
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.metadata_damage import can_elect_leader
-from raftkafka.cluster.nodes import Nodes
+from raftkafka.cluster.nodes import KilledInShutdown, Nodes
 from raftkafka.cluster.process_table import is_paused
 from raftkafka.cluster.processes import ProcessState, finish_shutdowns, process_state
 from raftkafka.cluster.waiting import poll_until
@@ -112,6 +112,8 @@ def _restore_nodes(nodes: Nodes, journal: Journal, faults: Sequence[RecordedFaul
         to_restart = sorted(ours & {node_id for fault in faults for node_id in fault.undo.restart})
         to_start = sorted(ours & {node_id for fault in faults for node_id in fault.undo.start | fault.undo.restart})
         to_resume = {node_id for fault in faults for node_id in fault.undo.resume}
+        moved = {node_id for fault in faults for node_id in fault.undo.move_back}
+        to_move_back = sorted(filter(nodes.is_running, ours & moved))
         if _was_shut_down(nodes, [*taken, *live]):
             return
         nodes.signal(sorted(to_resume.intersection(nodes.node_ids)), signal.SIGCONT)
@@ -119,6 +121,8 @@ def _restore_nodes(nodes: Nodes, journal: Journal, faults: Sequence[RecordedFaul
         nodes.start(to_start)
         # A node in the middle of a graceful shutdown may have needed the others to finish it.
         finish_shutdowns([nodes.node(node_id) for node_id in to_start])
+        with contextlib.suppress(KilledInShutdown):  # Without a quorum, the node cannot hand over its partitions.
+            nodes.stop(to_move_back)
         nodes.start(to_start)
 
 

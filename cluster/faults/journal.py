@@ -64,7 +64,9 @@ class Undo:
     start: frozenset[int] = frozenset()
     """The nodes that the fault kills or stops."""
     restart: frozenset[int] = frozenset()
-    """The nodes that may keep running with an offline log directory, or on other ports."""
+    """The nodes that may keep running with an offline log directory."""
+    move_back: frozenset[int] = frozenset()
+    """The nodes that may run on other ports."""
     claimed: frozenset[TopicPartition] = frozenset()
     """The partitions whose replicas no other fault may change."""
     replicas: tuple[OriginalReplicas, ...] = ()
@@ -223,6 +225,7 @@ def _undo_as_json(undo: Undo) -> dict[str, Any]:
         "resume": sorted(undo.resume),
         "start": sorted(undo.start),
         "restart": sorted(undo.restart),
+        "move_back": sorted(undo.move_back),
         "claimed": sorted(undo.claimed),
         "replicas": [attrs.asdict(original) for original in undo.replicas],
         "configs": [attrs.asdict(original) for original in undo.configs],
@@ -234,6 +237,7 @@ def _undo_from(stored: Mapping[str, Any]) -> Undo:
         resume=frozenset(map(int, stored["resume"])),
         start=frozenset(map(int, stored["start"])),
         restart=frozenset(map(int, stored["restart"])),
+        move_back=frozenset(map(int, stored.get("move_back", ()))),
         claimed=frozenset(TopicPartition(str(topic), int(number)) for topic, number in stored["claimed"]),
         replicas=tuple(OriginalReplicas(**(each | {"replicas": tuple(map(int, each["replicas"]))})) for each in stored["replicas"]),
         configs=tuple(OriginalConfig(**each) for each in stored["configs"]),

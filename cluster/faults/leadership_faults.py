@@ -34,6 +34,7 @@ from raftkafka.cluster.faults.partition_changes import (
 from raftkafka.cluster.faults.process_faults import crash, shut_down
 from raftkafka.cluster.faults.targets import Target, find_target, nodes_text
 from raftkafka.cluster.layout import ClusterError
+from raftkafka.faults.parser import target_of
 from raftkafka.protocol.api_keys import FETCH_KEY
 
 if TYPE_CHECKING:
@@ -104,9 +105,16 @@ def reassign_follower(fault: ActiveFault) -> None:
         other_followers = [node_id for node_id in each.replicas if node_id != each.leader_id and node_id not in target.nodes]
         spare = [node_id for node_id in live if node_id not in (*each.replicas, *target.nodes)]
         wanted[each.id] = [each.leader_id, *other_followers, *fault.rng.sample(spare, min(1, len(spare)))]
+    if not is_named:
+        fault.record.resolved = (attrs.evolve(fault.spec, target=target_of(target.nodes)),)
     fault.announce(f"reassign {partitions_text(list(wanted))} away from the follower on {nodes_text(target.nodes)}", target)
     record_replicas(fault, target.partitions)
     set_replicas(fault, wanted)
+
+    def has_left(now: PartitionView) -> bool:
+        return set(target.nodes).isdisjoint(now.replicas)
+
+    fault.wait_until(lambda: holds_for_all(fault, list(wanted), has_left), what="the reassignment")
     fault.wait()
 
 

@@ -1,7 +1,7 @@
 """The faults after which a client's metadata is wrong: a broker responds with outdated or incomplete metadata, or has another address.
 
-A client asks for metadata only now and then, and asks any broker. So these faults reset the clients' connections, after which they ask, and
-the other brokers close the connection of a Metadata request, after which they ask the next one.
+A client requests metadata only now and then, and from any broker. So these faults reset the clients' connections, after which a client
+requests it, and the other brokers close the connection of a Metadata request, after which the client tries the next broker.
 """
 
 from __future__ import annotations
@@ -30,20 +30,25 @@ from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.ports import may_choose
 from raftkafka.cluster.processes import effective_settings, listener_addresses
 from raftkafka.faults import links
+from raftkafka.faults.parser import target_of
 from raftkafka.protocol.api_keys import ApiKey
 
 _OTHER_PORTS = range(22_200, 23_000)
 """Few clusters have any of these ports, so the fault rarely takes that of a stopped node."""
+_STEERING = "; reset the clients' connections, and drop their Metadata requests to other nodes"
+_METADATA_KINDS = ("stale-metadata", "incomplete-metadata")
 _LISTENER_KEYS = ("listeners", "advertised.listeners")
 
 
 @ACTIONS.register("stale-metadata")
 def stale_metadata(fault: ActiveFault) -> None:
     """Gives new leaders to the partitions that the target follows. The target learns of that only when the fault ends."""
-    target = fault.target()
+    target = _metadata_target(fault)
     target = claim(fault, target, followed_partitions(fault, target.nodes))
     successors = choose_successors(fault, target.partitions, among=fault.others(target.nodes))
-    fault.announce(f"elect new leaders of {partitions_text(list(successors))}, while {nodes_text(target.nodes)} names the old ones", target)
+    fault.announce(
+        f"elect new leaders of {partitions_text(list(successors))}, while {nodes_text(target.nodes)} names the old ones{_STEERING}", target
+    )
     record_replicas(fault, target.partitions)
     states = [(each.topic, each.partition, each.leader_id, each.leader_epoch, each.replicas, each.isr) for each in target.partitions]
     rule = _metadata_rule(fault, target, stale_partitions=states)
@@ -51,21 +56,30 @@ def stale_metadata(fault: ActiveFault) -> None:
     elect(fault, target.partitions, successors)
     # The clients first find the new leaders, so that the outdated response would take them backwards.
     if not fault.cancelled.wait(fault.amount / 1000):
-        _make_clients_ask(fault, target, rule)
+        _direct_clients_to_target(fault, target, rule)
 
 
 @ACTIONS.register("incomplete-metadata")
 def incomplete_metadata(fault: ActiveFault) -> None:
     """Hides the topic that the option names, or else all topics but the internal ones. No leader changes."""
-    target = fault.target()
+    target = _metadata_target(fault)
     named = fault.spec.requests.topic
     existing = {each.topic for each in fault.view().partitions}
     topics = sorted(topic for topic in existing if (topic == named if named else not topic.startswith("__")))
     if not topics:
         raise ClusterError(f"there is no topic {named}." if named else "there is no topic.")
     subject = f"topic {topics[0]}" if len(topics) == 1 else f"{len(topics)} topics"
-    fault.announce(f"omit {subject} from the metadata of {target.text}", target)
-    _make_clients_ask(fault, target, _metadata_rule(fault, target, hidden_topics=topics))
+    fault.announce(f"omit {subject} from the metadata of {nodes_text(target.nodes)}{_STEERING}", target)
+    _direct_clients_to_target(fault, target, _metadata_rule(fault, target, hidden_topics=topics))
+
+
+def _metadata_target(fault: ActiveFault) -> Target:
+    """Resolves the target. Two such faults would leave no broker that responds, because each drops the requests of the other's target."""
+    if any(other.spec.kind in _METADATA_KINDS and other.conditions.rules for other in fault.other_faults()):
+        raise ClusterError("another fault of the metadata is active.")
+    target = fault.target()
+    fault.record.resolved = (attrs.evolve(fault.spec, target=target_of(target.nodes)),)
+    return target
 
 
 def _metadata_rule(fault: ActiveFault, target: Target, **effect: object) -> ResponseRule:
@@ -73,7 +87,7 @@ def _metadata_rule(fault: ActiveFault, target: Target, **effect: object) -> Resp
     return ResponseRule(nodes=frozenset(target.nodes), fields={**fields, **effect})
 
 
-def _make_clients_ask(fault: ActiveFault, target: Target, rule: ResponseRule) -> None:
+def _direct_clients_to_target(fault: ActiveFault, target: Target, rule: ResponseRule) -> None:
     """Sends the clients to the target for their metadata, until the fault ends."""
     drop_fields = {"api_key": int(ApiKey.METADATA), "listeners": fault.nodes.tested_listeners, "lost": True}
     drop = ResponseRule(nodes=frozenset(fault.others(target.nodes)), fields={**drop_fields, "tally": f"{counter_file(fault)}-dropped"})
@@ -84,7 +98,7 @@ def _make_clients_ask(fault: ActiveFault, target: Target, rule: ResponseRule) ->
     fault.hold(attrs.evolve(fault.lasting, rules=rules))
     fault.wait()
     if not counter_file(fault).exists():
-        fault.record.shortfall = f"no client asked {nodes_text(target.nodes)} for metadata"
+        fault.record.shortfall = f"no client requested metadata from {nodes_text(target.nodes)}"
 
 
 @ACTIONS.register("change-port")

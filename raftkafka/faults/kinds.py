@@ -290,13 +290,13 @@ _TABLE = {
     },
     "Metadata and addresses": {
         "stale-metadata": _on_metadata(
-            "elect new leaders, and this much later make the clients ask a broker that still names the old ones",
+            "elect new leaders, wait this long, and then send the clients to a broker that still names the old leaders",
             "follower",
             amount=_ms(1_000),
             moves_leaders=True,
         ),
         "incomplete-metadata": _on_metadata(
-            "make the clients ask a broker that responds as if topics did not exist", options=("topic",), excuses_exits=True
+            "send the clients to a broker that responds as if topics did not exist", options=("topic",), excuses_exits=True
         ),
         "change-port": Kind(
             "restart a broker gracefully on other ports, with its id and its leaderships, and later on its own ports again",

@@ -114,15 +114,21 @@ def test_follower_loses_its_replica_while_the_leader_stays(cluster: Cluster) -> 
     wait_until(lambda: partition_on(cluster, follower).replica_nodes == before.replica_nodes)
 
 
-def test_consumer_fetches_only_when_the_truncated_log_has_grown_past_its_former_end(cluster: Cluster) -> None:
+def test_second_fault_of_the_metadata_is_rejected(cluster: Cluster) -> None:
+    with cluster.inject("incomplete-metadata n1"), pytest.raises(ClusterError, match="another fault of the metadata"):
+        cluster.inject("incomplete-metadata n2")
+
+
+def test_consumer_fetches_only_when_the_log_has_grown_past_its_former_end(cluster: Cluster) -> None:
     bootstrap = cluster.bootstrap_servers
     send(bootstrap, "orders", "kept")
     leader = cluster.leader_of("orders")
     config = {"bootstrap.servers": bootstrap, "group.id": "unused", "enable.auto.commit": False, "log_level": 0}
-    with cluster.inject("truncate-and-regrow leader:orders:0 30 ms"), contextlib.closing(Consumer(config)) as consumer:
+    with cluster.inject("truncate-and-regrow leader:orders:0 30 ms") as fault, contextlib.closing(Consumer(config)) as consumer:
         wait_until(lambda: cluster.leader_of("orders") != leader)
         consumer.assign([TopicPartition("orders", 0, 0)])
-        assert consumer.poll(2) is None
+        wait_until(lambda: fault.count > 0, what="a held Fetch request")
+        assert consumer.poll(1) is None
         for number in range(5):
             send(bootstrap, "orders", str(number))
         assert consumer.poll(TIMEOUT_S).value() == b"kept"

@@ -15,7 +15,7 @@ from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, save_layout
 from raftkafka.cluster.node_files import settings_of, write_settings
 from raftkafka.cluster.processes import ProcessState, process_state
-from raftkafka.cluster.racks import checked_racks, rack_settings
+from raftkafka.cluster.racks import RACK_KEY, checked_racks, rack_settings
 from raftkafka.cluster.settings import broker_settings, check_settings, is_like_kafka, mode_settings
 
 _MIN_ISR_KEY = "min.insync.replicas"
@@ -51,19 +51,23 @@ def with_settings(layout: ClusterLayout, given: Mapping[str, str], *, like_kafka
 def with_racks(layout: ClusterLayout, given: str | None, *, settings: Mapping[str, str]) -> ClusterLayout:
     """Returns the layout with these racks. None keeps the current ones. `settings` are those that the same command sets.
 
-    It changes no file, because the other options may still be invalid. `write_racks` does that.
+    The racks and a rack for all nodes replace each other. This changes no file, because the other options may still be invalid.
     """
-    racks = checked_racks(layout.racks if given is None else given, {**layout.settings, **settings})
+    if given is None:
+        return attrs.evolve(layout, racks=()) if RACK_KEY in settings else layout
+    racks = checked_racks(given, settings)
     if racks != layout.racks:
         _require_stopped(layout, "other racks")
-    return attrs.evolve(layout, racks=racks)
+    other_settings = {key: value for key, value in layout.settings.items() if key != RACK_KEY}
+    return attrs.evolve(layout, racks=racks, settings=other_settings)
 
 
 def write_racks(layout: ClusterLayout) -> None:
     """Puts the racks into the existing `server.properties` of the nodes that are stopped."""
     for node in layout.nodes:
         if node.properties_path.exists() and process_state(node) is ProcessState.STOPPED:
-            write_settings(node, rack_settings(layout.racks, node.node_id, layout.settings))
+            kept = {key: value for key, value in settings_of(node).items() if key != RACK_KEY}
+            write_settings(node, rack_settings(layout.racks, node.node_id, kept))
 
 
 def _require_stopped(layout: ClusterLayout, difference: str) -> None:

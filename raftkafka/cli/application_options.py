@@ -169,9 +169,14 @@ def check_application_options(context: click.Context) -> None:
     for name in sorted(given.intersection(_FOR_BUILT_IN_CLIENTS)):
         raise click.UsageError(f"{names[name]} cannot be combined with --run, which starts no built-in clients or load.")
     check_input_options(context.params, given)
+    on_command_line = {name for name in given if context.get_parameter_source(name) is ParameterSource.COMMANDLINE}
     for name in sorted(given.intersection(_FAULT_CHOICES)):
-        for default_fault in sorted(given.intersection(("outage", "data_loss"))):
-            raise click.UsageError(f"{names[default_fault]} is one of the default faults, so it cannot be combined with {names[name]}.")
+        if "outage" in given:
+            raise click.UsageError(f"--outage is one of the default faults, so it cannot be combined with {names[name]}.")
+        # The faults of the command line replace those of the file, so that a run can be repeated with its plan.
+        is_replaced = name in on_command_line and "data_loss" not in on_command_line
+        if context.params["data_loss"] and not is_replaced:
+            raise click.UsageError(f"--data-loss is one of the default faults, so it cannot be combined with {names[name]}.")
     for name in ("start_timeout", "outage", "catch_up"):
         if name in given and math.isnan(context.params[name]):
             raise click.UsageError(f"{names[name]} needs a number.")
@@ -213,7 +218,7 @@ def application_of(context: click.Context) -> Application:
         instances=values["instances"],
         may_crash=may_crash,
         may_lose_data=values["data_loss"],
-        racks=_racks(values),
+        racks=_racks(values)[: values["node_count"]],
         topics=values["topics"],
         input=input_of(values),
         outputs=outputs_of(values),

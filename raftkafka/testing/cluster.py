@@ -58,7 +58,7 @@ class Cluster:
         racks: Sequence[str] = (),
     ) -> None:
         entries = broker_settings(_as_text(settings), like_kafka=like_kafka)
-        rack_names = list(checked_racks(racks, entries))
+        rack_names = list(checked_racks(racks or (), entries))
         self._options = {"node_count": nodes, "settings": entries, "secure": secure, "record": record, "racks": rack_names}
         self._supervisor: SupervisorClient | None = None
         self._log_paths: dict[int, Path] = {}

@@ -76,7 +76,8 @@ def test_existing_and_added_nodes_get_the_racks_in_turn(layout: ClusterLayout) -
     assert [config.broker_rack for config in configs] == ["east", "west", "east"]
     assert {config.replica_selector_class for config in configs} == {RACK_AWARE_SELECTOR}
     with pytest.raises(ClusterError, match="only one of them"):
-        with_racks(layout, None, settings={"broker.rack": "north"})
+        with_racks(layout, "east", settings={"broker.rack": "north"})
+    assert with_racks(layout, None, settings={"broker.rack": "north"}).racks == ()
 
 
 @pytest.mark.slow

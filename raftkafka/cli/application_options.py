@@ -218,7 +218,7 @@ def application_of(context: click.Context) -> Application:
         instances=values["instances"],
         may_crash=may_crash,
         may_lose_data=values["data_loss"],
-        racks=_racks(values)[: values["node_count"]],
+        racks=_racks(values),
         topics=values["topics"],
         input=input_of(values),
         outputs=outputs_of(values),

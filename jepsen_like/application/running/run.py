@@ -17,6 +17,8 @@ import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+import attrs
+
 from jepsen_like.application import activity, kinds
 from jepsen_like.application.analysis import analyze
 from jepsen_like.application.capture_files import LiveCaptures, read_captures
@@ -77,6 +79,7 @@ def run_application(application: Application, options: Options) -> tuple[Report,
     """Executes a run, and returns its report and the report's directory. Raises `InvalidOptions`."""
     raise_open_file_limit()
     plan = _checked_plan(application, options)
+    application = attrs.evolve(application, racks=application.racks[: options.node_count])  # No instance gets a rack without a node.
     scratch = Path(tempfile.mkdtemp(prefix="raftkafka-chaos-"))
     with Reaper(scratch) as reaper, ProgressLine() as line, interrupts():
         run = _Run(application, options, reaper=reaper, scratch=scratch, line=line)

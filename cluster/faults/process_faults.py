@@ -48,6 +48,16 @@ def kill(fault: ActiveFault) -> None:
     fault.wait()
 
 
+@ACTIONS.register("kill-undetected")
+def kill_undetected(fault: ActiveFault) -> None:
+    """Hides the closed connections from the other nodes, which would otherwise elect new leaders before any client has retried."""
+    target = fault.target()
+    fault.announce(f"kill {target.text}, undetected until its session expires", target)
+    fault.hold(Conditions(cuts=frozenset(links.isolation(fault.nodes.node_ids, target.nodes))))
+    crash(fault, target.nodes)
+    fault.wait()
+
+
 @ACTIONS.register("kill-with-lag")
 def kill_with_lag(fault: ActiveFault) -> None:
     """Followers on one machine are rarely more than a millisecond behind, so a plain kill would hardly ever truncate a record."""

@@ -208,6 +208,14 @@ _TABLE = {
             needs_detection=True,
             disrupts_clients=True,
         ),
+        "kill-undetected": _crash(
+            "crash a node that the others replace only after its session timeout, as on Apache Kafka; until then they send clients to it",
+            "leader",
+            (4, 10),
+            only=_REAL,
+            needs_detection=True,
+            disrupts_clients=True,
+        ),
         "kill-all": _cluster_wide(
             "crash all nodes at once; the page cache survives", duration_s=(1, 3), exit=Exit.UNCLEAN, disrupts_clients=True
         ),

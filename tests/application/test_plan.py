@@ -20,7 +20,6 @@ from raftkafka.cluster.faults.active_fault import FaultRecord
 from raftkafka.cluster.faults.plans import parse_plan
 from raftkafka.faults.kinds import KINDS, Runtime
 from raftkafka.faults.parser import parse_fault
-from raftkafka.protocol.api_keys import ApiKey
 from tests.application.build import INVOICES, Run
 
 
@@ -84,12 +83,12 @@ def copying() -> Run:
 def test_round_has_every_leadership_fault_and_awaits_the_recovery_from_each(seed: int, last_faults: list[str]) -> None:
     trials = LeadershipPlan(copying().seen, RoundOptions(may_crash=True), seed=seed).trials()
     faults = faults_of(trials)
-    of_processes = {"rolling-restart", "kill", "pause", "isolate"}
-    of_metadata = {"flap-leader", "reassign", "stale-metadata", "change-port"}
+    of_processes = {"rolling-restart", "kill-undetected", "pause", "isolate"}
+    of_metadata = {"flap-leader", "inject-error", "reassign", "stale-metadata", "change-port"}
     assert {fault.kind for fault in faults[:-3]} == of_processes | of_metadata
     assert [str(fault) for fault in faults[-3:]] == last_faults
     assert all(trial.awaits_recovery for trial in trials)
-    assert [trial.steps[0].fault.kind for trial in trials if trial.duration is Duration.UNTIL_RECOVERED] == ["kill", "pause"]
+    assert {trial.steps[0].fault.kind for trial in trials if trial.duration is Duration.UNTIL_RECOVERED} == {"kill-undetected", "pause"}
     assert [step.fault.kind for step in trials[-2].meanwhile] == ["kill-instance"]
 
 
@@ -99,10 +98,8 @@ def test_round_without_crashes_restarts_no_instance_and_says_so() -> None:
     assert any("restart of the application" in text for text in plan.untested())
 
 
-def test_elections_overtake_the_validation_of_a_consumer_that_validates() -> None:
-    seen = copying().seen
-    seen.versions["billing"] = {ApiKey.OFFSET_FOR_LEADER_EPOCH: {4}}
-    elections, *rejections = LeadershipPlan(seen, RoundOptions(), seed=1).trials()[0].steps
+def test_elections_overtake_the_validation_of_a_position() -> None:
+    elections, *rejections = LeadershipPlan(copying().seen, RoundOptions(), seed=1).trials()[0].steps
     assert {step.fault.requests.api for step in rejections} == {"OffsetForLeaderEpoch"}
     assert all(0 < step.at_s < step.at_s + step.duration_s < elections.duration_s for step in rejections)
 

@@ -95,7 +95,7 @@ def test_corrected_service_passes_the_whole_round_of_leadership_faults(tmp_path:
     assert done.returncode == 0, done.stdout + done.stderr
     recovered = {fault["kind"] for fault in report_of(tmp_path)["faults"] if fault["recovery_s"] is not None}
     assert recovered >= {"flap-leader", "rolling-restart", "reassign", "kill", "pause", "isolate", "offline-partition", "offline-topic"}
-    assert recovered >= {"stale-metadata", "incomplete-metadata", "change-port"}
+    assert recovered >= {"kill-undetected", "stale-metadata", "incomplete-metadata", "change-port"}
 
 
 @pytest.mark.cluster

@@ -60,7 +60,7 @@ LIMIT_S = 330.0
 """The longest wait for the service. As in a chaos run, it exceeds the default timeouts of all libraries."""
 HOLD_S = 15.0
 """The shortest duration of a fault. Apache Kafka needs 9 s to notice a silent broker."""
-HELD_UNTIL_RECOVERY = ("kill", "stop", "pause")
+HELD_UNTIL_RECOVERY = ("kill", "kill-undetected", "stop", "pause")
 """These faults last until the service works without the broker. After any other fault, the wait begins when the fault has ended."""
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import socket
+import time
 from collections.abc import Iterator
 from typing import Any
 
@@ -112,6 +113,21 @@ def test_follower_loses_its_replica_while_the_leader_stays(cluster: Cluster) -> 
         wait_until(lambda: follower not in partition_on(cluster, follower).replica_nodes)
         assert partition_on(cluster, follower).leader_id == before.leader_id
     wait_until(lambda: partition_on(cluster, follower).replica_nodes == before.replica_nodes)
+
+
+def test_brokers_name_an_undetected_dead_leader_until_its_session_expires() -> None:
+    with Cluster(settings={"broker.session.timeout.ms": "600000"}) as cluster:
+        cluster.create_topic("orders", partitions=3, replication_factor=3)
+        controller = cluster.controller()
+        before = wait_until(lambda: response_of(cluster, controller, None).topics)
+        victim = next(node_id for node_id in cluster.node_ids if node_id != controller)
+        cluster.inject(f"kill-undetected n{victim}")
+        time.sleep(1)  # After a plain kill, the election takes about 40 ms.
+        with pytest.raises(ConnectionRefusedError):
+            socket.create_connection(address_of(cluster, victim))
+        leaders = [partition.leader_id for partition in response_of(cluster, controller, None).topics[0].partitions]
+        assert victim in leaders
+        assert leaders == [partition.leader_id for partition in before[0].partitions]
 
 
 def test_second_fault_of_the_metadata_is_rejected(cluster: Cluster) -> None:

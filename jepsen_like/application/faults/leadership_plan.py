@@ -16,7 +16,6 @@ from jepsen_like.application.faults.followers import consumer_racks
 from jepsen_like.application.faults.instance_plan import DOWN_S
 from jepsen_like.application.faults.trials import Duration, Trial, step_of, usage_of
 from jepsen_like.application.observations import Observations, Partition
-from raftkafka.protocol.api_keys import ApiKey
 
 FLAPPING_S = 8.0
 _LAGGING_LEADER_ERRORS = ("UNKNOWN_LEADER_EPOCH", "NOT_LEADER_OR_FOLLOWER")
@@ -49,7 +48,6 @@ class LeadershipPlan:
         self._options = options
         self._rng = Random(f"leadership faults {seed}")
         self._is_odd_seed = seed % 2 == 1
-        self._validates_positions = any(ApiKey.OFFSET_FOR_LEADER_EPOCH in versions for versions in seen.versions.values())
         self._consumer_racks = consumer_racks(seen)
         self._used = used_partitions(seen)
         delivered = {delivery.partition for delivery in since(seen.deliveries, seen.measured.steady_s)}
@@ -65,10 +63,11 @@ class LeadershipPlan:
             *self._follower_faults(),
             self._rolling_restart(),
             self._reassignment(),
-            *self._absences(),
-            self._isolation(),
-            *self._stale_metadata(),
             *self._new_address(),
+            *self._stale_metadata(),
+            *self._crashes(),
+            self._isolation(),
+            self._silence(),
             *self._outages(),
             *self._truncation(),
             *self._incomplete_metadata(),
@@ -91,8 +90,6 @@ class LeadershipPlan:
             texts.append("A log that is truncated and grows again before a consumer returns. That needs --data-loss.")
         if self._options.may_lose_data and not self._read:
             texts.append("A log that is truncated and grows again, because the application reads no topic.")
-        if self._read and not self._validates_positions:
-            texts.append("An election during the validation of a position, because no consumer had sent OffsetForLeaderEpoch.")
         for rack in sorted(self._consumer_racks - self._options.racks):
             texts.append(f"Fetching from a follower in the rack {rack[:100]!r}, because no broker is in it. Name it in --racks.")
         return texts
@@ -101,7 +98,7 @@ class LeadershipPlan:
         """Returns quick elections. For a while, a consumer's validation of its position fails, so that an election overtakes it."""
         steps = [step_of("flap-leader all 300 ms", self._rng, duration_s=FLAPPING_S)]
         quarter_s = FLAPPING_S / 4
-        for number, error in enumerate(_LAGGING_LEADER_ERRORS if self._validates_positions else (), start=1):
+        for number, error in enumerate(_LAGGING_LEADER_ERRORS if self._read else (), start=1):
             text = f"inject-error all api=OffsetForLeaderEpoch error={error}"
             steps.append(step_of(text, self._rng, at_s=number * quarter_s, duration_s=quarter_s))
         return Trial(steps=steps, purpose="quick successive leader elections", attempts=1, awaits_recovery=True)
@@ -129,22 +126,27 @@ class LeadershipPlan:
         steps = steps or [step_of("reassign leader", self._rng, duration_s=REASSIGNED_S)]
         return Trial(steps=steps, purpose="a reassignment", attempts=1, awaits_recovery=True)
 
-    def _absences(self) -> list[Trial]:
-        """Returns a dead and a silent broker. The leader of a written partition and the coordinators have crashed before the round."""
-        crash = step_of(f"kill {self._any_leader(self._read)}", self._rng, duration_s=BRIEF_S + self._options.failover_s)
+    def _crashes(self) -> list[Trial]:
+        """Returns crashes after which the brokers still name the dead one for a while. In the earlier crashes, they did not."""
+        targets = {"a leader": self._any_leader(self._read)}
+        if self._usage.is_group_member or self._usage.has_plain_commits:
+            targets["the group coordinator"] = "group-coordinator"
+        if self._usage.has_transactions:
+            targets["the transaction coordinator"] = "transaction-coordinator"
+        trials = []
+        for role, target in targets.items():
+            step = step_of(f"kill-undetected {target}", self._rng, duration_s=self._detection_s())
+            purpose = f"a crash of {role} that is detected late"
+            needs_commits = target == "group-coordinator"
+            trials.append(Trial(steps=[step], purpose=purpose, attempts=1, duration=Duration.UNTIL_RECOVERED, needs_commits=needs_commits))
+        return trials
+
+    def _silence(self) -> Trial:
         pauses_coordinator = self._usage.is_group_member and not self._is_odd_seed
         target = "group-coordinator" if pauses_coordinator else self._any_leader(self._used)
-        pause = step_of(f"pause {target}", self._rng, duration_s=self._detection_s())
-        return [
-            Trial(steps=[crash], purpose="a crashed broker that stays down", attempts=1, duration=Duration.UNTIL_RECOVERED),
-            Trial(
-                steps=[pause],
-                purpose="a paused broker that stays silent",
-                attempts=1,
-                duration=Duration.UNTIL_RECOVERED,
-                needs_commits=pauses_coordinator,
-            ),
-        ]
+        step = step_of(f"pause {target}", self._rng, duration_s=self._detection_s())
+        purpose = "a paused broker that stays silent"
+        return Trial(steps=[step], purpose=purpose, attempts=1, duration=Duration.UNTIL_RECOVERED, needs_commits=pauses_coordinator)
 
     def _isolation(self) -> Trial:
         step = step_of(f"isolate {self._any_leader(self._used)}", self._rng, duration_s=self._detection_s())

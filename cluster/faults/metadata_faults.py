@@ -52,9 +52,12 @@ def stale_metadata(fault: ActiveFault) -> None:
     record_replicas(fault, target.partitions)
     states = [(each.topic, each.partition, each.leader_id, each.leader_epoch, each.replicas, each.isr) for each in target.partitions]
     rule = _metadata_rule(fault, target, stale_partitions=states)
-    fault.hold(Conditions(rules={fault.record.number: rule}))
+    # The election makes every client request metadata, even one that does not after a reset.
+    fault.hold(Conditions(rules=_steering_rules(fault, target, rule)))
     elect(fault, target.partitions, successors)
-    # The clients first find the new leaders, so that the outdated response would take them backwards.
+    fault.cancelled.wait(fault.amount / 1000)
+    # The clients then find the new leaders, so that the next outdated response would take them backwards.
+    fault.hold(Conditions(rules={fault.record.number: rule}))
     if not fault.cancelled.wait(fault.amount / 1000):
         _direct_clients_to_target(fault, target, rule)
 
@@ -87,11 +90,16 @@ def _metadata_rule(fault: ActiveFault, target: Target, **effect: object) -> Resp
     return ResponseRule(nodes=frozenset(target.nodes), fields={**fields, **effect})
 
 
-def _direct_clients_to_target(fault: ActiveFault, target: Target, rule: ResponseRule) -> None:
-    """Sends the clients to the target for their metadata, until the fault ends."""
+def _steering_rules(fault: ActiveFault, target: Target, rule: ResponseRule) -> dict[int, ResponseRule]:
+    """Returns the target's rule, and the one that drops the Metadata requests to the other nodes."""
     drop_fields = {"api_key": int(ApiKey.METADATA), "listeners": fault.nodes.tested_listeners, "lost": True}
     drop = ResponseRule(nodes=frozenset(fault.others(target.nodes)), fields={**drop_fields, "tally": f"{counter_file(fault)}-dropped"})
-    rules = {fault.record.number: rule, extra_rule_id(fault, 1): drop}
+    return {fault.record.number: rule, extra_rule_id(fault, 1): drop}
+
+
+def _direct_clients_to_target(fault: ActiveFault, target: Target, rule: ResponseRule) -> None:
+    """Makes the clients request their metadata from the target, until the fault ends."""
+    rules = _steering_rules(fault, target, rule)
     fault.hold(Conditions(rules=rules))
     # The entry outlasts the fault, because a node may reload its file only after a short fault has ended.
     fault.lasting = Conditions(resets=dict.fromkeys(links.one_way(fault.nodes.node_ids, [CLIENTS]), time.time_ns() // 1000))

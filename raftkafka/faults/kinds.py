@@ -298,7 +298,7 @@ _TABLE = {
     },
     "Metadata and addresses": {
         "stale-metadata": _on_metadata(
-            "elect new leaders, wait this long, and then send the clients to a broker that still names the old leaders",
+            "elect new leaders, and send the clients to a broker that still names the old ones",
             "follower",
             amount=_ms(1_000),
             moves_leaders=True,

@@ -125,6 +125,13 @@ NEVER_FETCHED = _lost(
     "The consumer skipped these records or stopped before them. Resume at the committed offset, and use the earliest one if there is none.",
     "commit-next-offset",
 )
+SKIPPED_AFTER_TRUNCATION = _lost(
+    "skipped-after-truncation",
+    "skipped after the log was truncated",
+    "The consumer had fetched these offsets before an unclean election, and did not notice that other records replaced them. Use a client "
+    "that compares leader epochs (KIP-320), and commit each offset with its epoch.",
+    "",
+)
 NEVER_COMMITTED = _lost(
     "never-committed",
     "fetched but never committed",

@@ -172,6 +172,15 @@ def test_input_before_the_first_position_is_not_lost() -> None:
     assert causes(verdict(run, lines=[[C], [D]])) == {"input-lost never-fetched": 2}
 
 
+def test_input_at_an_offset_that_was_fetched_before_a_truncation_was_skipped() -> None:
+    run = Run()
+    run.feed(5, IDS)
+    run.seen.healed_s = 15
+    run.fetch(3, 0, 2)
+    run.fetch(6, 2, 4)
+    assert causes(verdict(run, lines=[[C], [D]])) == {"input-lost skipped-after-truncation": 2}
+
+
 def test_sink_that_has_not_flushed_or_committed_is_unknown(run: Run) -> None:
     run.seen.healed_s = 15
     found = verdict(run, lines=[[A], [B]])

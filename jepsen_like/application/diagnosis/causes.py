@@ -96,7 +96,7 @@ class Diagnosis:
         if history.printed_s is not None and not is_in_output:
             return Cause(kinds.OUTPUT_DISAPPEARED, self._fault_that_ended(self._seen.processes, after_s=history.printed_s))
         if history.inputs and not history.deliveries:
-            return self._cause(kinds.NEVER_FETCHED, history.fed_s)
+            return self._cause(kinds.SKIPPED_AFTER_TRUNCATION if history.replaces_fetched_record else kinds.NEVER_FETCHED, history.fed_s)
 
         # A record that is in the output does not explain why another one is missing, and neither do the earlier attempts to write it.
         stored_contents = {attempt.content for attempt in history.attempts if self._logs.is_stored(attempt.send)}

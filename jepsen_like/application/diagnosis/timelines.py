@@ -34,6 +34,8 @@ class History:
     fed: FedInput
     inputs: Sequence[SentRecord]
     deliveries: Sequence[Delivery]
+    replaces_fetched_record: bool
+    """Whether the application had fetched another record at the same offset, which a truncation then removed."""
     attempts: Sequence[SentRecord]
     """The records with its id that the application sent to an output topic."""
     commit: Commit | None
@@ -66,10 +68,13 @@ class Histories:
 
     def of(self, record_id: str) -> History:
         inputs = self._traces.input_records(record_id)
+        of_offset = self._deliveries_of(inputs[0]) if inputs else []
+        deliveries = [delivery for delivery in of_offset if delivery.at_s >= inputs[0].send.at_s]
         return History(
             fed=self._traces.fed[record_id],
             inputs=inputs,
-            deliveries=self._deliveries_of(inputs[0]) if inputs else [],
+            deliveries=deliveries,
+            replaces_fetched_record=len(deliveries) < len(of_offset),
             attempts=self._traces.output_attempts(record_id),
             commit=self._first_commit_after(inputs[0]) if inputs else None,
             printed_s=self._traces.pipeline.printed_s.get(record_id),

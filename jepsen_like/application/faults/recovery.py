@@ -32,6 +32,8 @@ class RecoveryWait:
     """Create it after the measurement without faults."""
 
     def __init__(self, watch: Watch, flow: Flow | None) -> None:
+        self.recoveries: list[Recovery] = []
+        """The results so far. They are kept here, because the application may exit when the broker returns, which ends the faults."""
         self._watch = watch
         self._flow = flow
         self._judges_output = flow is not None and flow.outputs is not None and flow.outputs.guarantee.forbids_loss
@@ -81,7 +83,7 @@ class RecoveryWait:
             blocked_s = max(0.0, blocked_until_s(seen, time.time()) - since_s)
         if reason is not None:
             raise NotMeasured(reason)
-        return Recovery(
+        recovery = Recovery(
             fault_s=fault_s,
             absent_nodes=tuple(sorted(absent_nodes)),
             since_s=since_s,
@@ -90,6 +92,8 @@ class RecoveryWait:
             has_resumed=has_resumed,
             slowest_activity=slowest.text,
         )
+        self.recoveries.append(recovery)
+        return recovery
 
     def _processing(self, since_s: float) -> list[Activity]:
         """Returns when the inputs were accepted again and, if they must, reached the output again."""

@@ -38,7 +38,6 @@ class TrialRunner:
     """Collects the recoveries, and what the trials could not test."""
 
     def __init__(self, cluster: Nodes, instances: Instances, *, schedule: FaultSchedule, watch: Watch, flow: Flow | None) -> None:
-        self.recoveries: list[Recovery] = []
         self.unmet: list[str] = []
         self.untested: list[str] = []
         self.are_instances_reachable = True
@@ -50,6 +49,7 @@ class TrialRunner:
         self._watch = watch
         self._flow = flow
         self._recovery = RecoveryWait(watch, flow)
+        self.recoveries = self._recovery.recoveries
         self._holds = Holds(cluster, schedule=schedule, watch=watch, recovery=self._recovery)
         self._has_recovered = False
         """Whether the run has waited for the application to resume all its work since the last fault."""
@@ -128,7 +128,7 @@ class TrialRunner:
         if trial.duration in (Duration.FIXED, Duration.UNTIL_RECOVERED) and not trial.allows_exits:
             self.trials_by_fault.update(dict.fromkeys(faults, attrs.evolve(trial, steps=steps)))
         if recovery is not None:
-            self._note(recovery)
+            self._require_resumed(recovery)
         return faults
 
     def _await_recovery(self) -> None:
@@ -140,13 +140,12 @@ class TrialRunner:
             return
         # Of overlapping faults, the recovery belongs to the one that ended last.
         try:
-            self._note(self._recovery.measure(fault_s=max(faults, key=lambda fault: fault.until_s).at_s))
+            self._require_resumed(self._recovery.measure(fault_s=max(faults, key=lambda fault: fault.until_s).at_s))
         except NotMeasured as error:
             self.untested.append(f"The recovery from some faults of the brokers, because {error}.")
 
-    def _note(self, recovery: Recovery) -> None:
-        """Keeps a recovery for the verdict. Raises `NotWorking` if it has not happened."""
-        self.recoveries.append(recovery)
+    def _require_resumed(self, recovery: Recovery) -> None:
+        """Raises `NotWorking` if a recovery has not happened."""
         if not recovery.has_resumed:
             raise NotWorking(f"the application did not {recovery.slowest_activity} for {recovery.took_s:.0f} s")
 

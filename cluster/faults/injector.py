@@ -46,8 +46,8 @@ def require_supported(fault: Fault, *, node_ids: Sequence[int], supports: Collec
     needs = KINDS[fault.kind].needs
     if needs is not None and needs not in supports:
         raise InvalidFault(f"{fault.kind} needs {needs.value}.")
-    if process_faults.waits_for_write(fault) and Needs.CONTROL_SOCKET not in supports:
-        raise InvalidFault(f"{fault.kind} with the option topic or client needs {Needs.CONTROL_SOCKET.value}.")
+    if process_faults.waits_for_request(fault) and Needs.CONTROL_SOCKET not in supports:
+        raise InvalidFault(f"{fault.kind} with an option needs {Needs.CONTROL_SOCKET.value}.")
 
 
 class Injector:

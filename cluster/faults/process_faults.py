@@ -9,18 +9,19 @@ import uuid
 from collections.abc import Sequence
 from pathlib import Path
 
+import attrs
+
 from raftkafka.cluster.faults.active_fault import ACTIONS, ActiveFault
 from raftkafka.cluster.faults.conditions import Conditions, ResponseRule
 from raftkafka.cluster.faults.network_faults import counter_file, extra_rule_id
 from raftkafka.cluster.faults.targets import Target, nodes_text
 from raftkafka.cluster.layout import ClusterError, NodeLayout
 from raftkafka.faults import links
-from raftkafka.faults.parser import Fault
-from raftkafka.protocol.api_keys import PRODUCE_KEY
+from raftkafka.faults.parser import Fault, Requests, api_key_of
 from raftkafka.raft.checkpoint import CHECKPOINT_FILE
 from raftkafka.storage.directories.meta_properties import META_PROPERTIES_FILE, METADATA_DIRECTORY
 
-_WRITE_POLL_S = 0.01
+_REQUEST_POLL_S = 0.01
 _WIPE_CHECK = threading.Lock()
 """Two wipes that start together must not each count on the other's replica."""
 
@@ -52,8 +53,17 @@ def kill(fault: ActiveFault) -> None:
 def kill_undetected(fault: ActiveFault) -> None:
     """Hides the closed connections from the other nodes, which would otherwise elect new leaders before any client has retried."""
     target = fault.target()
-    fault.announce(f"kill {target.text}, undetected until its session expires", target)
-    fault.hold(Conditions(cuts=frozenset(links.isolation(fault.nodes.node_ids, target.nodes))))
+    manner = "undetected until its session expires"
+    if waits_for_request(fault.spec):
+        requested = _await_request(fault, target, manner=manner)
+        if requested is None:
+            return
+        target = requested
+        # The request stays unread, so the client loses its connection while it waits for the response.
+        fault.hold(attrs.evolve(fault.conditions, cuts=frozenset(links.isolation(fault.nodes.node_ids, target.nodes))))
+    else:
+        fault.announce(f"kill {target.text}, {manner}", target)
+        fault.hold(Conditions(cuts=frozenset(links.isolation(fault.nodes.node_ids, target.nodes))))
     crash(fault, target.nodes)
     fault.wait()
 
@@ -62,8 +72,8 @@ def kill_undetected(fault: ActiveFault) -> None:
 def kill_with_lag(fault: ActiveFault) -> None:
     """Followers on one machine are rarely more than a millisecond behind, so a plain kill would hardly ever truncate a record."""
     target = fault.target()
-    if waits_for_write(fault.spec):
-        written = _await_write(fault, target)
+    if waits_for_request(fault.spec):
+        written = _await_request(fault, target, manner=f"after {fault.amount} ms without replication")
         if written is None:
             return
         target = written
@@ -79,32 +89,33 @@ def kill_with_lag(fault: ActiveFault) -> None:
     fault.wait()
 
 
-def waits_for_write(spec: Fault) -> bool:
-    """Returns whether a fault is a `kill-with-lag` that stops the replication only when a Produce request arrives."""
-    return spec.kind == "kill-with-lag" and (spec.requests.topic is not None or spec.requests.client is not None)
+def waits_for_request(spec: Fault) -> bool:
+    """Returns whether a fault is a crash whose options make it wait for a request."""
+    return spec.kind in ("kill-with-lag", "kill-undetected") and spec.requests != Requests()
 
 
-def _await_write(fault: ActiveFault, target: Target) -> Target | None:
-    """Returns the first of the nodes that gets a matching Produce request, or None if the fault ends before that.
+def _await_request(fault: ActiveFault, target: Target, *, manner: str) -> Target | None:
+    """Returns the first of the nodes that gets a matching request, or None if the fault ends before that. `manner` describes the kill.
 
-    The node executes the request only when the fault holds other conditions, so its followers never get those records.
+    The node executes the request only when the fault no longer holds these rules.
     """
     requests = fault.spec.requests
-    request_text = "a Produce request" + ("" if requests.topic is None else f" for topic {requests.topic}")
-    lag_text = f"{fault.amount} ms without replication"
-    fault.announce(f"wait for {request_text} on {target.text}, and kill its node after {lag_text}", target)
-    fields = {"api_key": PRODUCE_KEY, "client_id": requests.client, "topic": requests.topic, "listeners": fault.nodes.tested_listeners}
+    article = "an" if requests.api[0].upper() in "AEIOU" else "a"
+    request_text = f"{article} {requests.api} request" + ("" if requests.topic is None else f" for topic {requests.topic}")
+    fault.announce(f"wait for {request_text} on {target.text}, and kill its node {manner}", target)
+    match = {"api_key": api_key_of(requests.api), "client_id": requests.client, "topic": requests.topic}
+    fields = {**match, "listeners": fault.nodes.tested_listeners}
     counter_files = {node_id: Path(f"{counter_file(fault)}-node{node_id}") for node_id in target.nodes}
     rules = {}
     for node_id, path in counter_files.items():
         rule_fields = {**fields, "parks": True, "tally": str(path)}
         rules[extra_rule_id(fault, node_id)] = ResponseRule(nodes=frozenset([node_id]), fields=rule_fields)
     fault.hold(Conditions(rules=rules))
-    while fault.wait(_WRITE_POLL_S):
+    while fault.wait(_REQUEST_POLL_S):
         for node_id, path in counter_files.items():
             if path.exists():
                 fault.record.nodes = (node_id,)
-                fault.record.text = f"kill node {node_id}, after {request_text} and {lag_text}"
+                fault.record.text = f"kill node {node_id} when it has got {request_text}, {manner}"
                 return Target(nodes=(node_id,), text=f"node {node_id}")
     fault.record.nodes = ()
     fault.record.deviation = "without a crash, because no such request came"

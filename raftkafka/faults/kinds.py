@@ -213,6 +213,7 @@ _TABLE = {
             "leader",
             (4, 10),
             only=_REAL,
+            options=("api", "topic", "client"),
             needs_detection=True,
             disrupts_clients=True,
         ),

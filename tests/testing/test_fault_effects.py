@@ -163,6 +163,17 @@ def test_crash_that_waits_for_a_write_truncates_it_however_late_it_comes(kafka: 
     assert values_of(kafka, topic) == ["first"]
 
 
+def test_crash_that_waits_for_a_request_hits_the_node_that_gets_it(kafka: Kafka) -> None:
+    cluster, topic = kafka.cluster, kafka.topic()
+    producer = connected_producer(kafka, topic, **{"enable.idempotence": True})
+    leader = cluster.leader_of(topic)
+    with cluster.inject(f"kill-undetected all topic={topic}"):
+        assert cluster.leader_of(topic) == leader
+        produce(producer, topic, "retried")
+        assert cluster.leader_of(topic) != leader
+    assert values_of(kafka, topic) == ["first", "retried"]
+
+
 def is_truncated_by_a_crash(kafka: Kafka) -> bool:
     cluster, topic = kafka.cluster, kafka.topic()
     producer = connected_producer(kafka, topic, acks=1)

@@ -13,9 +13,10 @@ import attrs
 from jepsen_like.application.activity import since
 from jepsen_like.application.faults.broker_plan import BRIEF_S, SESSION_TIMEOUT_MS, leader_of, used_partitions
 from jepsen_like.application.faults.followers import consumer_racks
-from jepsen_like.application.faults.instance_plan import DOWN_S
+from jepsen_like.application.faults.instance_plan import DOWN_S, SLOW_S
 from jepsen_like.application.faults.trials import Duration, Trial, step_of, usage_of
 from jepsen_like.application.observations import Observations, Partition
+from raftkafka.protocol.api_keys import ApiKey
 
 FLAPPING_S = 8.0
 _LAGGING_LEADER_ERRORS = ("UNKNOWN_LEADER_EPOCH", "NOT_LEADER_OR_FOLLOWER")
@@ -48,6 +49,10 @@ class LeadershipPlan:
         self._options = options
         self._rng = Random(f"leadership faults {seed}")
         self._is_odd_seed = seed % 2 == 1
+        recent_api_keys = {request.api_key for request in since(seen.requests, seen.requests[-1].at_s - SLOW_S)} if seen.requests else set()
+        commit_interval_s = seen.measured.commit_interval_s
+        self._commits_often = commit_interval_s is not None and commit_interval_s <= SLOW_S
+        self._ends_transactions_often = ApiKey.END_TXN in recent_api_keys
         self._consumer_racks = consumer_racks(seen)
         self._used = used_partitions(seen)
         delivered = {delivery.partition for delivery in since(seen.deliveries, seen.measured.steady_s)}
@@ -128,16 +133,19 @@ class LeadershipPlan:
 
     def _crashes(self) -> list[Trial]:
         """Returns crashes after which the brokers still name the dead one for a while. In the earlier crashes, they did not."""
+        usage = self._usage
         targets = {"a leader": self._any_leader(self._read)}
-        if self._usage.is_group_member or self._usage.has_plain_commits:
-            targets["the group coordinator"] = "group-coordinator"
-        if self._usage.has_transactions:
-            targets["the transaction coordinator"] = "transaction-coordinator"
+        # A commit is in flight for only a millisecond, so the crash waits for one, unless they are rare.
+        if usage.is_group_member or usage.has_plain_commits:
+            commit_api = "OffsetCommit" if usage.has_plain_commits else "TxnOffsetCommit"
+            targets["the group coordinator"] = f"all api={commit_api}" if self._commits_often else "group-coordinator"
+        if usage.has_transactions:
+            targets["the transaction coordinator"] = "all api=EndTxn" if self._ends_transactions_often else "transaction-coordinator"
         trials = []
         for role, target in targets.items():
             step = step_of(f"kill-undetected {target}", self._rng, duration_s=self._detection_s())
             purpose = f"a crash of {role} that is detected late"
-            needs_commits = target == "group-coordinator"
+            needs_commits = role == "the group coordinator"
             trials.append(Trial(steps=[step], purpose=purpose, attempts=1, duration=Duration.UNTIL_RECOVERED, needs_commits=needs_commits))
         return trials
 

@@ -99,9 +99,9 @@ def test_round_without_crashes_restarts_no_instance_and_says_so() -> None:
 
 
 def test_elections_overtake_the_validation_of_a_position() -> None:
-    elections, *rejections = LeadershipPlan(copying().seen, RoundOptions(), seed=1).trials()[0].steps
-    assert {step.fault.requests.api for step in rejections} == {"OffsetForLeaderEpoch"}
-    assert all(0 < step.at_s < step.at_s + step.duration_s < elections.duration_s for step in rejections)
+    trial = LeadershipPlan(copying().seen, RoundOptions(), seed=1).trials()[1]
+    assert [step.fault.requests.api for step in trial.steps] == ["OffsetForLeaderEpoch"]
+    assert [step.fault.kind for step in trial.meanwhile] == ["elect-leader"]
 
 
 def test_round_loses_records_only_with_consent() -> None:

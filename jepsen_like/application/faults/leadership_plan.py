@@ -18,9 +18,7 @@ from jepsen_like.application.faults.trials import Duration, Trial, step_of, usag
 from jepsen_like.application.observations import Observations, Partition
 from raftkafka.protocol.api_keys import ApiKey
 
-FLAPPING_S = 8.0
-_LAGGING_LEADER_ERRORS = ("UNKNOWN_LEADER_EPOCH", "NOT_LEADER_OR_FOLLOWER")
-"""What a broker returns if the client has learned of its election before the broker itself."""
+FLAPPING_S = 5.0
 REASSIGNED_S = 3.0
 OFFLINE_S = 5.0
 """How long a partition has no leader at least. That outlasts the few quick retries with which some libraries give up."""
@@ -66,6 +64,7 @@ class LeadershipPlan:
         return [
             self._flapping(),
             *self._follower_faults(),
+            *self._overtaken_validation(),
             self._rolling_restart(),
             self._reassignment(),
             *self._new_address(),
@@ -100,13 +99,20 @@ class LeadershipPlan:
         return texts
 
     def _flapping(self) -> Trial:
-        """Returns quick elections. For a while, a consumer's validation of its position fails, so that an election overtakes it."""
-        steps = [step_of("flap-leader all 300 ms", self._rng, duration_s=FLAPPING_S)]
-        quarter_s = FLAPPING_S / 4
-        for number, error in enumerate(_LAGGING_LEADER_ERRORS if self._read else (), start=1):
-            text = f"inject-error all api=OffsetForLeaderEpoch error={error}"
-            steps.append(step_of(text, self._rng, at_s=number * quarter_s, duration_s=quarter_s))
-        return Trial(steps=steps, purpose="quick successive leader elections", attempts=1, awaits_recovery=True)
+        step = step_of("flap-leader all 300 ms", self._rng, duration_s=FLAPPING_S)
+        return Trial(steps=[step], purpose="quick successive leader elections", attempts=1, awaits_recovery=True)
+
+    def _overtaken_validation(self) -> list[Trial]:
+        """Returns two elections during which a consumer cannot validate its position, so that the second overtakes the validation.
+
+        A broker returns this error if the client has learned of its election before the broker itself.
+        """
+        if not self._read:
+            return []
+        rejection = step_of("inject-error all api=OffsetForLeaderEpoch error=NOT_LEADER_OR_FOLLOWER", self._rng, duration_s=BRIEF_S)
+        elections = step_of("elect-leader all", self._rng, duration_s=REASSIGNED_S)
+        purpose = "an election during the validation of a position"
+        return [Trial(steps=[rejection], purpose=purpose, attempts=1, duration=Duration.FROM_EFFECT, meanwhile=[elections])]
 
     def _follower_faults(self) -> list[Trial]:
         """Returns the faults of a follower from which the application fetches. They follow the elections, which spread the leaders."""

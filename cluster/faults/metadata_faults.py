@@ -30,6 +30,7 @@ from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.ports import may_choose
 from raftkafka.cluster.processes import effective_settings, listener_addresses
 from raftkafka.faults import links
+from raftkafka.faults.kinds import Needs
 from raftkafka.faults.parser import target_of
 from raftkafka.protocol.api_keys import ApiKey
 
@@ -127,9 +128,14 @@ def change_port(fault: ActiveFault) -> None:
     moves = ", ".join(f"{new_port} instead of {old_port}" for old_port, new_port in new_ports.items())
     fault.announce(f"restart {target.text}, on port {moves}" if target.partitions else f"restart {target.text} on port {moves}", target)
     record_replicas(fault, led)
-    shut_down(fault, [node_id])
+    moved = Conditions(moved_listeners={node_id: _listener_settings(fault, node_id, new_ports)})
+    rules = _held_metadata_rules(fault)
+    fault.hold(Conditions(down=frozenset([node_id]), rules=rules))
+    fault.nodes.stop([node_id])
     try:
-        fault.hold(Conditions(moved_listeners={node_id: _listener_settings(fault, node_id, new_ports)}))
+        fault.hold(attrs.evolve(moved, rules=rules))
+        fault.wait_until(lambda: _is_unfenced(fault, node_id), what=f"node {node_id} to return")
+        fault.hold(moved)
         if led:
             ids = [each.id for each in led]
             fault.wait_until(lambda: holds_for_all(fault, ids, lambda now: node_id in now.isr), what=f"node {node_id} to catch up")
@@ -137,6 +143,21 @@ def change_port(fault: ActiveFault) -> None:
         fault.wait()
     finally:
         shut_down(fault, [node_id])
+
+
+def _held_metadata_rules(fault: ActiveFault) -> dict[int, ResponseRule]:
+    """Returns the rule that holds back Metadata requests. A client that saw the broker's absence would forget its old address."""
+    if Needs.CONTROL_SOCKET not in fault.nodes.supports:
+        return {}
+    fields = {"api_key": int(ApiKey.METADATA), "listeners": fault.nodes.tested_listeners, "parks": True, "tally": str(counter_file(fault))}
+    return {fault.record.number: ResponseRule(nodes=frozenset(fault.nodes.node_ids), fields=fields)}
+
+
+def _is_unfenced(fault: ActiveFault, node_id: int) -> bool:
+    try:
+        return fault.view().all_unfenced([node_id])
+    except ClusterError:
+        return False
 
 
 def _reserve_new_ports(fault: ActiveFault, node_id: int) -> dict[int, int]:

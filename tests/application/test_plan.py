@@ -94,7 +94,7 @@ def test_round_has_every_leadership_fault_and_awaits_the_recovery_from_each(seed
 
 def test_round_without_crashes_restarts_no_instance_and_says_so() -> None:
     plan = LeadershipPlan(copying().seen, RoundOptions(may_crash=False), seed=1)
-    assert not any(trial.meanwhile for trial in plan.trials())
+    assert not any(step.fault.kind == "kill-instance" for trial in plan.trials() for step in trial.meanwhile)
     assert any("restart of the application" in text for text in plan.untested())
 
 

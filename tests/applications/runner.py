@@ -65,6 +65,7 @@ class Run:
     errors: Sequence[tuple[str, str | None]]
     seconds: float
     path: Path
+    warnings: Sequence[str] = ()
 
     def __str__(self) -> str:
         errors = ", ".join(dict.fromkeys(f"{kind} ({cause})" if cause else kind for kind, cause in self.errors)) or "no errors"
@@ -87,6 +88,7 @@ def run_config(config: Path, *, name: str, seed: int, options: Sequence[str], en
         seed=seed,
         result=report["result"],
         errors=[(finding["kind"], finding.get("cause")) for finding in errors_of(report)],
+        warnings=[finding["kind"] for finding in report["findings"] if finding["severity"] == "warning"],
         seconds=time.monotonic() - started_s,
         path=path.with_suffix(".txt") if path else log,
     )

@@ -16,6 +16,7 @@ MODE_OPTIONS: Mapping[str, tuple[str, ...]] = {
     "keyless": ("--crash",),
     "assign": (),
     "pipelined": (),
+    "idempotent": (),
     "rack": (),
 }
 """The chaos options of each mode. A service reads its mode from the variable MODE, and its first comment describes the modes."""
@@ -36,10 +37,10 @@ LIBRARIES = {
     each.name: each
     for each in (
         Library("java", "java", "kafka-clients", "4.4.0", (PLAIN, "assign", "rack")),
-        Library("confluent-kafka", "python", "confluent-kafka", "2.16.2", (PLAIN, "rack")),
+        Library("confluent-kafka", "python", "confluent-kafka", "2.16.2", (PLAIN, "transactional", "rack")),
         Library("kafka-python", "python", "kafka-python", "3.0.13"),
         Library("aiokafka", "python", "aiokafka", "0.15.0", (PLAIN, "transactional")),
-        Library("sarama", "go", "github.com/IBM/sarama", "1.62.0", (PLAIN, "pipelined", "rack")),
+        Library("sarama", "go", "github.com/IBM/sarama", "1.62.0", (PLAIN, "pipelined", "idempotent", "rack")),
         Library("franz-go", "go", "github.com/twmb/franz-go", "1.22.5", (PLAIN, "transactional", "keyless", "rack")),
         Library("kafka-go", "go", "github.com/segmentio/kafka-go", "0.4.51"),
         Library("kafkajs", "node", "kafkajs", "2.2.4"),
@@ -98,6 +99,8 @@ class Bug:
     options: tuple[str, ...] = ()
     finding: str | None = None
     """The kind of error that shows this bug. Without it, any error counts."""
+    warning: str | None = None
+    """The warning that shows this bug, if it only makes the service exit during an outage."""
     remaining_bug: str | None = None
     """Another bug of both versions. The fixed version may then fail, but not with `finding`."""
 
@@ -126,7 +129,7 @@ BUGS = {
         # A coordinator dies, and a transactional client keeps connecting to its cached address.
         Bug("franz-go-239", "franz-go", "1.10.0", "1.21.3", "transactional"),
         # A record without a key fails at once if no partition of its topic has a leader.
-        Bug("franz-go-1327", "franz-go", "1.21.2", "1.21.3", "keyless"),
+        Bug("franz-go-1327", "franz-go", "1.21.2", "1.21.3", "keyless", warning="exited-in-outage"),
         # The leader changes again while the consumer retries the validation of an offset.
         Bug("librdkafka-4425", "confluent-kafka", "2.2.0", "2.3.0"),
         # A topic briefly vanishes from the metadata, and returns with the same leader epoch.
@@ -146,3 +149,26 @@ BUGS = {
         Bug("java-13563", "java", "3.1.0", "3.2.0", "assign"),
     )
 }
+
+FURTHER_BUGS = {
+    each.name: each
+    for each in (
+        # A Produce request is lost, and the idempotent producer takes the error of the next one for a fatal one.
+        Bug("librdkafka-4438", "confluent-kafka", "2.2.0", "2.3.0", finding="application-crashed"),
+        # Quick leader changes make the producer bump its epoch within a transaction, which loses its earlier records.
+        Bug("librdkafka-3575", "confluent-kafka", "1.7.0", "1.8.2", "transactional", finding="input-lost"),
+        # A batch of the idempotent producer uses up its retries, and only one of its records gets the error.
+        Bug("sarama-2377", "sarama", "1.37.2", "1.38.0", "idempotent", finding="stopped-working"),
+        # A commit cancels the coordinator lookup for which a heartbeat waits, and the consumer never rejoins.
+        Bug("franz-go-650", "franz-go", "1.15.3", "1.15.4", finding="stopped-working"),
+        # A validation after a leader change undoes the rewind of an aborted transaction. The name ends with the fix's commit.
+        Bug("franz-go-0fec98de", "franz-go", "1.21.3", "1.21.4", "transactional", finding="input-lost"),
+        # A FindCoordinator request fails during a race between two threads, and is never repeated.
+        Bug("java-10793", "java", "2.7.0", "2.7.1", finding="stopped-working"),
+        # The heartbeat thread handles a disconnection just after a Fetch request, which then seems pending forever.
+        Bug("java-8950", "java", "2.3.0", "2.3.1", finding="stopped-working"),
+        # A broker refuses connections until the retries run out, and the consumer does not restart.
+        Bug("kafkajs-1299", "kafkajs", "1.16.0", "2.0.0", finding="application-crashed"),
+    )
+}
+"""A model collected these without knowing the faults. They run only if they are named, because a run misses most races."""

@@ -20,7 +20,7 @@ import click
 
 from tests.applications.runner import MissingToolchain, Run, in_parallel, parse_seeds, run_config
 from tests.client_table.builds import build, environment
-from tests.client_table.cases import BUGS, LIBRARIES, Bug, Client
+from tests.client_table.cases import BUGS, FURTHER_BUGS, LIBRARIES, Bug, Client
 from tests.client_table.on_kafka import confirm_report
 from tests.client_table.reports import Report, write_label
 
@@ -39,6 +39,9 @@ class Case:
         finding = self.bug.finding if self.bug else None
         return run.result == "failed" and finding in (None, *(kind for kind, _ in run.errors))
 
+    def warns_of_bug(self, run: Run) -> bool:
+        return self.bug is not None and self.bug.warning in run.warnings
+
     def __str__(self) -> str:
         return f"{self.bug.name} {self.role}" if self.bug else self.role
 
@@ -56,7 +59,7 @@ def select_cases(names: Sequence[str], only: str | None = None, options: Sequenc
     """Returns the cases of these names, or all cases, with further chaos options. Raises `ValueError`."""
     cases = []
     for name in names or [*BUGS, *LIBRARIES]:
-        if bug := BUGS.get(name):
+        if bug := BUGS.get(name) or FURTHER_BUGS.get(name):
             cases += [Case("buggy", bug.buggy, bug), Case("fixed", bug.fixed, bug)]
         else:
             client = Client.parse(name)
@@ -96,6 +99,8 @@ def summarize(cases: Sequence[Case], outcomes: Sequence[Outcome], first_seed: in
         failed_seeds = [{outcome.run.seed for outcome in by_case[case] if case.shows_bug(outcome.run)} for case in buggy]
         totals.append(f"Bugs found with seed {first_seed}: {sum(first_seed in seeds for seeds in failed_seeds)} of {len(buggy)}")
         totals.append(f"Bugs found with any seed: {sum(bool(seeds) for seeds in failed_seeds)} of {len(buggy)}")
+        if warned := [case for case in buggy if any(case.warns_of_bug(outcome.run) for outcome in by_case[case])]:
+            totals.append(f"Bugs that a warning shows: {len(warned)}")
     for role in ("fixed", "current", "other"):
         if results := [{outcome.run.result for outcome in each} for case, each in by_case.items() if case.role == role]:
             totals.append(f"{role.capitalize()} versions that passed with every seed: {results.count({'passed'})} of {len(results)}")
@@ -107,7 +112,7 @@ def _problem(case: Case, outcomes: Sequence[Outcome]) -> str | None:
     if not outcomes:
         return "not built"
     if case.role == "buggy":
-        return None if any(case.shows_bug(outcome.run) for outcome in outcomes) else "the bug was not found"
+        return None if any(case.shows_bug(each.run) or case.warns_of_bug(each.run) for each in outcomes) else "the bug was not found"
     wrong = [outcome.run for outcome in outcomes if outcome.run.result != "passed" and not outcome.is_confirmed]
     if case.bug and case.bug.remaining_bug:
         wrong = [run for run in wrong if run.result != "failed" or case.shows_bug(run)]
@@ -129,7 +134,7 @@ def _build_all(cases: Sequence[Case]) -> Mapping[Client, list[Case]]:
 @click.command(
     help="Run copy services under the default faults. A NAME is a bug, or LIBRARY[@VERSION][:MODE]. By default, all bugs and all "
     "current versions run.",
-    epilog=f"\b\nLibraries: {', '.join(LIBRARIES)}\nBugs:\n" + "\n".join(f"  {name}" for name in BUGS),
+    epilog=f"\b\nLibraries: {', '.join(LIBRARIES)}\nBugs:\n" + "\n".join(f"  {name}" for name in (*BUGS, *FURTHER_BUGS)),
 )
 @click.option("--seeds", type=parse_seeds, default="1,2,3", show_default=True, metavar="N,N", help="The seeds of the runs.")
 @click.option("--jobs", type=click.IntRange(min=1), default=os.cpu_count() or 1, show_default=True, help="The number of parallel runs.")

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from tests.applications.runner import Run
-from tests.client_table.cases import BUGS, LIBRARIES, MODE_OPTIONS, SERVICES, Client
+from tests.client_table.cases import BUGS, FURTHER_BUGS, LIBRARIES, MODE_OPTIONS, SERVICES, Client
 from tests.client_table.on_kafka import blamed_fault_texts
 from tests.client_table.page import BEGIN, END, PAGE, table, with_table
 from tests.client_table.reports import Confirmation, Report, find_reports, write_label
@@ -52,7 +52,7 @@ def test_every_library_has_a_service_with_its_modes() -> None:
 
 
 def test_every_bug_names_a_mode_of_its_library() -> None:
-    for bug in BUGS.values():
+    for bug in (*BUGS.values(), *FURTHER_BUGS.values()):
         assert bug.mode in LIBRARIES[bug.library].modes
         assert bug.remaining_bug is None or bug.finding is not None
 

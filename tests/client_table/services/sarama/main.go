@@ -2,6 +2,7 @@
 //
 // MODE=pipelined uses the asynchronous producer, which has several Produce requests in flight. MODE=rack fetches from a replica in the
 // service's rack. The producer's own retries end within a second, so the service sends a record again until it is acknowledged.
+// MODE=idempotent uses the idempotent producer.
 package main
 
 import (
@@ -69,6 +70,10 @@ func newConfig() *sarama.Config {
 	config.Consumer.Return.Errors = true
 	config.Producer.RequiredAcks = sarama.WaitForAll
 	config.Producer.Return.Successes = true
+	if mode == "idempotent" {
+		config.Producer.Idempotent = true
+		config.Net.MaxOpenRequests = 1
+	}
 	if mode == "rack" {
 		config.RackID = os.Getenv("RAFTKAFKA_RACK")
 	}

@@ -78,6 +78,20 @@ def test_changed_batch_is_not_taken_for_one_that_the_broker_holds_back(tmp_path:
     assert [send.offset for send in read_captures(tmp_path).sends] == [None, 0]
 
 
+def test_batch_that_is_appended_after_its_connection_closed_counts_as_stored(tmp_path: Path) -> None:
+    one = OneNode()
+    one.create_topic("t", partitions=1)
+    capture = ClientCapture(one.node, str(tmp_path))
+    capture.stepped([], 0)
+    frame = encode_request(ApiKey.PRODUCE, 9, 1, "test", produce_request())[4:]
+    connection = one.connect()
+    capture.received(connection, memoryview(frame))
+    capture.closed(connection)
+    one.send(connection, frame)  # A transactional batch waits for its verification, which a closed connection does not cancel.
+    capture.stepped([], 0)
+    assert [(send.offset, send.is_acknowledged) for send in read_captures(tmp_path).sends] == [(0, False)]
+
+
 @pytest.mark.parametrize("version", [4, 12, 17])
 def test_delivery_begins_at_the_requested_offset(tmp_path: Path, version: int) -> None:
     one, topic_id = captured(tmp_path)

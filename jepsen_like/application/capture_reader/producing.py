@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Sequence
+from collections import defaultdict, deque
+from collections.abc import Collection
 from typing import Any
 
 import msgpack
@@ -14,6 +14,9 @@ from jepsen_like.application.observations import THE_RUN, Broker, Marker, Observ
 from raftkafka.base.capture_file import Entry
 from raftkafka.storage.record_batch import HEADER_SIZE, BatchHeader, ControlType, read_end_transaction_marker, read_header, with_header
 
+_MAX_ABANDONED_ATTEMPTS = 100
+"""For each partition of a broker. A broker appends such a batch within moments or never, so only the latest ones matter."""
+
 
 class ProduceReader:
     """Adds the sends, the run's own inputs and the markers to the observations."""
@@ -23,6 +26,8 @@ class ProduceReader:
         self._topics = topics
         self._unappended: defaultdict[tuple[Broker, Partition], list[Send]] = defaultdict(list)
         """The attempts that a broker has received, and may still append."""
+        self._abandoned: defaultdict[tuple[Broker, Partition], deque[Send]] = defaultdict(lambda: deque(maxlen=_MAX_ABANDONED_ATTEMPTS))
+        """The attempts whose connection has closed. The broker may still append one, such as a batch that waited for its transaction."""
 
     def read_request(self, pending: Pending) -> None:
         """Adds an attempt for each batch of a Produce request."""
@@ -70,18 +75,31 @@ class ProduceReader:
                 self._add_marker(partition, header, batch, entry.at_s)
 
     def finish(self, pending: Pending) -> None:
-        """Notes that the batches of a request can no longer be appended."""
+        """Notes that the batches of a request no longer wait to be appended."""
         for send in pending.sends.values():
             if send.offset is None:
                 self._unappended[send.connection.broker, send.partition].remove(send)
 
+    def abandon(self, pending: Pending) -> None:
+        """Notes that the connection of a request has closed before its response."""
+        self.finish(pending)
+        for send in pending.sends.values():
+            if send.offset is None:
+                self._abandoned[send.connection.broker, send.partition].append(send)
+
     def _note_offset(self, broker: Broker, partition: Partition, header: BatchHeader) -> None:
         waiting = self._unappended[broker, partition]
-        send = _origin_of(header, waiting)
-        if send is not None:
+        abandoned = self._abandoned[broker, partition]
+        if (send := _origin_of(header, waiting)) is not None:
             waiting.remove(send)
-            send.offset = header.base_offset
-            send.leader_epoch = header.partition_leader_epoch
+        elif (send := _origin_of(header, abandoned)) is not None:
+            abandoned.remove(send)
+        elif (send := next((each for each in waiting if _identity(each.header) == _identity(header)), None)) is not None:
+            waiting.remove(send)  # The broker has replaced both the compression and the timestamps.
+        else:
+            return
+        send.offset = header.base_offset
+        send.leader_epoch = header.partition_leader_epoch
 
     def _add_marker(self, partition: Partition, header: BatchHeader, batch: bytes, at_s: float) -> None:
         end_of_transaction = read_end_transaction_marker(batch)
@@ -98,7 +116,7 @@ class ProduceReader:
         self._seen.markers.append(marker)
 
 
-def _origin_of(appended: BatchHeader, sends: Sequence[Send]) -> Send | None:
+def _origin_of(appended: BatchHeader, sends: Collection[Send]) -> Send | None:
     """Returns the attempt that a batch came from. The others may be attempts that the broker is about to reject, or holds back.
 
     The checksum differs if the broker has changed the header, as it does for every batch of sarama, which sets no largest timestamp.
@@ -111,8 +129,7 @@ def _origin_of(appended: BatchHeader, sends: Sequence[Send]) -> Send | None:
         if send.batch and read_header(with_header(send.batch[HEADER_SIZE:], appended)).crc == appended.crc:
             return send
     # The broker has recompressed the records, so only their time is left to tell the batches of plain producers apart.
-    at_same_time = [send for send in similar if send.header.base_timestamp == appended.base_timestamp]
-    return next(iter(at_same_time or similar), None)
+    return next((send for send in similar if send.header.base_timestamp == appended.base_timestamp), None)
 
 
 def _identity(header: BatchHeader) -> tuple[int, int, int]:

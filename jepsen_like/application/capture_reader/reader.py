@@ -109,7 +109,7 @@ class CaptureReader:
         self._seen.closed_s[connection] = entry.at_s
         self._fetching.close(connection)
         for pending in self._pending.pop(connection, {}).values():
-            self._producing.finish(pending)
+            self._producing.abandon(pending)
 
     # Requests
 

@@ -125,7 +125,7 @@ BUGS = {
         # A connection breaks with several Produce requests in flight, and closing it deadlocks.
         Bug("sarama-2129", "sarama", "1.31.1", "1.33.0", "pipelined"),
         # The follower from which the consumer fetches restarts.
-        Bug("sarama-2090", "sarama", "1.30.1", "1.31.0", "rack"),
+        Bug("sarama-2090", "sarama", "1.30.1", "1.31.0", "rack", finding="stopped-working", remaining_bug="sarama-2129"),
         # A coordinator dies, and a transactional client keeps connecting to its cached address.
         Bug("franz-go-239", "franz-go", "1.10.0", "1.21.3", "transactional"),
         # A record without a key fails at once if no partition of its topic has a leader.

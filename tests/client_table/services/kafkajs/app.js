@@ -6,7 +6,12 @@ const { Kafka, logLevel } = require("kafkajs");
 const BATCH_INTERVAL_MS = 100;
 const RETRY_BACKOFF_MS = 500;
 
-const kafka = new Kafka({ clientId: "copy", brokers: process.env.KAFKA_BOOTSTRAP_SERVERS.split(","), logLevel: logLevel.WARN });
+const kafka = new Kafka({
+  clientId: "copy",
+  brokers: process.env.KAFKA_BOOTSTRAP_SERVERS.split(","),
+  logLevel: logLevel.WARN,
+  enforceRequestTimeout: true, // This is the default from version 2 on. Without it, a request to a silent broker waits forever.
+});
 const producer = kafka.producer();
 const consumer = kafka.consumer({ groupId: "copy", sessionTimeout: 10000 });
 

@@ -83,7 +83,7 @@ def copying() -> Run:
 def test_round_has_every_leadership_fault_and_awaits_the_recovery_from_each(seed: int, last_faults: list[str]) -> None:
     trials = LeadershipPlan(copying().seen, RoundOptions(may_crash=True), seed=seed).trials()
     faults = faults_of(trials)
-    of_processes = {"rolling-restart", "kill-undetected", "pause", "isolate"}
+    of_processes = {"drop-client-connections", "rolling-restart", "kill-undetected", "pause", "isolate"}
     of_metadata = {"flap-leader", "inject-error", "reassign", "stale-metadata", "change-port"}
     assert {fault.kind for fault in faults[:-3]} == of_processes | of_metadata
     assert [str(fault) for fault in faults[-3:]] == last_faults
@@ -102,6 +102,18 @@ def test_elections_overtake_the_validation_of_a_position() -> None:
     trial = LeadershipPlan(copying().seen, RoundOptions(), seed=1).trials()[1]
     assert [step.fault.requests.api for step in trial.steps] == ["OffsetForLeaderEpoch"]
     assert [step.fault.kind for step in trial.meanwhile] == ["elect-leader"]
+
+
+def test_round_moves_and_crashes_only_the_coordinators_that_the_application_uses() -> None:
+    def coordinator_faults(run: Run) -> list[str]:
+        faults = faults_of(LeadershipPlan(run.seen, RoundOptions(), seed=1).trials())
+        return [f"{fault.kind} {fault.target}" for fault in faults if "coordinator" in fault.target]
+
+    run = Run()
+    run.send(1, "a")
+    assert coordinator_faults(run) == []
+    run.join(2)
+    assert coordinator_faults(run) == ["flap-leader group-coordinator", "kill-undetected group-coordinator"]
 
 
 def test_round_loses_records_only_with_consent() -> None:

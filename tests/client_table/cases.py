@@ -155,8 +155,8 @@ FURTHER_BUGS = {
     for each in (
         # A Produce request is lost, and the idempotent producer takes the error of the next one for a fatal one.
         Bug("librdkafka-4438", "confluent-kafka", "2.2.0", "2.3.0", finding="application-crashed"),
-        # Quick leader changes make the producer bump its epoch within a transaction, which loses its earlier records.
-        Bug("librdkafka-3575", "confluent-kafka", "1.7.0", "1.8.2", "transactional", finding="input-lost"),
+        # A group session begins while a partition has no leader, and the other partitions are not consumed either.
+        Bug("sarama-3101", "sarama", "1.45.0", "1.45.1", finding="stopped-working"),
         # A batch of the idempotent producer uses up its retries, and only one of its records gets the error.
         Bug("sarama-2377", "sarama", "1.37.2", "1.38.0", "idempotent", finding="stopped-working"),
         # A commit cancels the coordinator lookup for which a heartbeat waits, and the consumer never rejoins.

@@ -19,6 +19,8 @@ from jepsen_like.application.observations import Observations, Partition
 from raftkafka.protocol.api_keys import ApiKey
 
 FLAPPING_S = 5.0
+RESET_COUNT = 3
+"""Fewer than the five retries with which some libraries give up."""
 REASSIGNED_S = 3.0
 OFFLINE_S = 5.0
 """How long a partition has no leader at least. That outlasts the few quick retries with which some libraries give up."""
@@ -51,6 +53,7 @@ class LeadershipPlan:
         commit_interval_s = seen.measured.commit_interval_s
         self._commits_often = commit_interval_s is not None and commit_interval_s <= SLOW_S
         self._ends_transactions_often = ApiKey.END_TXN in recent_api_keys
+        self._commits_in_transactions = any(commit.is_transactional and commit.is_member for commit in seen.commits)
         self._consumer_racks = consumer_racks(seen)
         self._used = used_partitions(seen)
         delivered = {delivery.partition for delivery in since(seen.deliveries, seen.measured.steady_s)}
@@ -65,6 +68,7 @@ class LeadershipPlan:
             self._flapping(),
             *self._follower_faults(),
             *self._overtaken_validation(),
+            *self._coordinator_moves(),
             self._rolling_restart(),
             self._reassignment(),
             *self._new_address(),
@@ -111,8 +115,25 @@ class LeadershipPlan:
             return []
         rejection = step_of("inject-error all api=OffsetForLeaderEpoch error=NOT_LEADER_OR_FOLLOWER", self._rng, duration_s=BRIEF_S)
         elections = step_of("elect-leader all", self._rng, duration_s=REASSIGNED_S)
+        meanwhile = [elections]
+        if self._commits_in_transactions:
+            # After the abort, the consumer must rewind while it is still validating its former position.
+            abort = "inject-error all api=TxnOffsetCommit error=ILLEGAL_GENERATION times=1"
+            meanwhile.append(step_of(abort, self._rng, duration_s=REASSIGNED_S))
         purpose = "an election during the validation of a position"
-        return [Trial(steps=[rejection], purpose=purpose, attempts=1, duration=Duration.FROM_EFFECT, meanwhile=[elections])]
+        return [Trial(steps=[rejection], purpose=purpose, attempts=1, duration=Duration.FROM_EFFECT, meanwhile=meanwhile)]
+
+    def _coordinator_moves(self) -> list[Trial]:
+        """Returns quick moves of the coordinators amid connection resets. A client's races show only if it must reconnect many times."""
+        targets = ["group-coordinator"] if self._usage.is_group_member or self._usage.has_plain_commits else []
+        targets += ["transaction-coordinator"] if self._usage.has_transactions else []
+        if not targets:
+            return []
+        steps = [step_of(f"flap-leader {target} 500 ms", self._rng, duration_s=FLAPPING_S) for target in targets]
+        for number in range(1, RESET_COUNT + 1):
+            at_s = number * FLAPPING_S / (RESET_COUNT + 1)
+            steps.append(step_of("drop-client-connections all", self._rng, at_s=at_s, duration_s=0.1))
+        return [Trial(steps=steps, purpose="quick successive moves of a coordinator", attempts=1, awaits_recovery=True)]
 
     def _follower_faults(self) -> list[Trial]:
         """Returns the faults of a follower from which the application fetches. They follow the elections, which spread the leaders."""

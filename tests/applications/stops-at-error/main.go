@@ -51,6 +51,8 @@ func consume(ctx context.Context, index *os.File) error {
 		RebalanceTimeout:  8 * time.Second,
 		HeartbeatInterval: time.Second,
 		JoinGroupBackoff:  time.Second,
+		// Without this, a member that joins while the topic is missing from a broker's metadata never gets a partition.
+		WatchPartitionChanges: true,
 	})
 	defer reader.Close()
 	for {

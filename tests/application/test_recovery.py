@@ -102,7 +102,7 @@ def test_inputs_from_before_the_failover_show_no_recovery() -> None:
         (3, 0, True, Result.PASSED, []),
         (59, 0, True, Result.PASSED, ["slow-recovery"]),
         (59, 120, True, Result.PASSED, []),
-        (330, 0, False, Result.FAILED, ["stopped-working"]),
+        (420, 0, False, Result.FAILED, ["stopped-working"]),
     ],
     ids=["quick", "slow", "slow without faults too", "never"],
 )

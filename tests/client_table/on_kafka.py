@@ -34,6 +34,7 @@ from confluent_kafka import (
 )
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from jepsen_like.application import thresholds
 from jepsen_like.chaos.run import ChaosError, start_nodes
 from jepsen_like.chaos.systems import SYSTEMS, make_cluster
 from raftkafka.cluster.apache_kafka import KafkaUnavailable
@@ -56,8 +57,8 @@ INPUT_INTERVAL_S = 0.05
 POLL_S = 0.5
 REQUEST_TIMEOUT_S = 5
 REREAD_S = 30.0
-LIMIT_S = 330.0
-"""The longest wait for the service. As in a chaos run, it exceeds the default timeouts of all libraries."""
+LIMIT_S = thresholds.RECOVERY_LIMIT_S
+"""The longest wait for the service."""
 HOLD_S = 15.0
 """The shortest duration of a fault. Apache Kafka needs 9 s to notice a silent broker."""
 HELD_UNTIL_RECOVERY = ("kill", "kill-undetected", "stop", "pause")

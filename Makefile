@@ -1,5 +1,4 @@
 # The entry point for everyday tasks. `make help` lists the targets, and README.md has examples.
-# Variables: NODES PORT CONSOLE ADVERTISE SECURE RACKS ONLY NAME NODE ROLES THROTTLE KEEP_DATA KILL FORCE A B ONE_WAY DELAY SKIP_TOPICS SEED COUNT PROFILE BREAK PLAN HTML TIME FAULTS SUT SVG WATCH EXECUTE LESSON SITE SITE_URL AGAINST ROUNDS RAFTKAFKA_INSTALLER RUN VERIFY CONFIG SEEDS FAIL_ON SCENARIO PYTHON TRACE ALL MINUTES PAIRS.
 
 .DEFAULT_GOAL := help
 SHELL := /bin/bash
@@ -116,7 +115,7 @@ wipe: $(VENV)/.runtime ## stop a node and delete its data: NODE=2 | KILL=1 (SIGK
 	$(NEED_NODE)@$(CLUSTER) wipe $(NAMED) $(call option,NODE,--node) $(call flag,KILL,--kill) $(call flag,FORCE,--force)
 
 .PHONY: chaos
-chaos: $(VENV)/.dev ## inject faults under client load and check consistency | CONFIG=chaos.toml SEEDS=3 | RUN=command VERIFY=command FAIL_ON=warning | TIME=120 FAULTS=kill,pause SEED=1 NODES=3 BREAK=rule | CONSUMERS=classic (or consumer, share) SUT=kafka | NAME=dev (use a running cluster) | PLAN=file SCENARIO=name | LIKE_KAFKA=1 SET="key=value ..." MAX_OUTAGE=seconds
+chaos: $(VENV)/.runtime ## inject faults under client load and check consistency | CONFIG=chaos.toml SEEDS=3 | RUN=command VERIFY=command FAIL_ON=warning | TIME=120 FAULTS=kill,pause SEED=1 NODES=3 BREAK=rule | CONSUMERS=classic (or consumer, share) SUT=kafka | NAME=dev (use a running cluster) | PLAN=file SCENARIO=name | LIKE_KAFKA=1 SET="key=value ..." MAX_OUTAGE=seconds
 	@MAKEFLAGS= $(RUN) chaos $(application_options) $(call shell_option,CONFIG,--config) $(call option,SEEDS,--seeds) $(call option,FAIL_ON,--fail-on) $(call option,SCENARIO,--scenario) \
 		$(call option,TIME,--time) $(call option,FAULTS,--faults) $(call option,SUT,--system) \
 		$(call option,BREAK,--break) $(call option,NODES,--nodes) $(SIM_SEED) \

@@ -16,7 +16,8 @@ import attrs
 import click
 
 from jepsen_like.chaos.clients.worker import WorkloadSettings
-from jepsen_like.chaos.run import ChaosError, Options, run_chaos
+from jepsen_like.chaos.options import ChaosError, Options
+from jepsen_like.chaos.run import run_chaos
 from jepsen_like.checker.availability import fault_spans
 from jepsen_like.checker.operations import index_history
 from jepsen_like.checker.outages import outages

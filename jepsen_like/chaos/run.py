@@ -15,12 +15,10 @@ Invariants
 
 from __future__ import annotations
 
-import contextlib
-import signal
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 import attrs
@@ -30,8 +28,9 @@ from jepsen_like.chaos.clients.load import ClientFailed, Load
 from jepsen_like.chaos.clients.session import TOPIC
 from jepsen_like.chaos.clients.share_worker import RECORD_LOCK_MS
 from jepsen_like.chaos.clients.steady import history_options, record_counts
-from jepsen_like.chaos.clients.worker import Consumers, Target, WorkloadSettings
+from jepsen_like.chaos.clients.worker import Consumers, Target
 from jepsen_like.chaos.nemesis import Nemesis, save_plan
+from jepsen_like.chaos.options import ChaosError, InvalidOptions, Options, checked_plan
 from jepsen_like.chaos.reaper import Reaper
 from jepsen_like.chaos.recording import Recording
 from jepsen_like.chaos.reporting.availability_monitor import AvailabilityMonitor, sampled_outages
@@ -39,6 +38,7 @@ from jepsen_like.chaos.reporting.node_events import event_counts, late_fencings,
 from jepsen_like.chaos.reporting.progress import ProgressLine
 from jepsen_like.chaos.reporting.report import write_report
 from jepsen_like.chaos.reporting.verdicts import Report, Verdicts, verdicts_of
+from jepsen_like.chaos.steps import HEALTHY_TIMEOUT_S, READY_TIMEOUT_S, interrupts, keep_logs, report_directory, start_nodes
 from jepsen_like.chaos.systems import SYSTEMS, adopt, hand_back, make_cluster, version_of
 from jepsen_like.checker import check
 from jepsen_like.checker.availability import fault_spans
@@ -48,62 +48,15 @@ from jepsen_like.history import read_history
 from raftkafka.base import log_files
 from raftkafka.base.atomic_files import write_atomically
 from raftkafka.cluster.apache_kafka import KafkaUnavailable
-from raftkafka.cluster.faults.injector import require_supported
-from raftkafka.cluster.faults.plans import DEFAULT_FAULTS, KAFKA_FAILOVER_S, Step, faults_named, random_plan
+from raftkafka.cluster.faults.plans import faults_named
 from raftkafka.cluster.layout import ClusterError
-from raftkafka.cluster.nodes import Nodes, supported_needs
+from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.settings import node_settings
 from raftkafka.cluster.waiting import poll_until
-from raftkafka.faults.kinds import InvalidFault, Runtime
-from raftkafka.launcher import fault_signal_ignored
 from raftkafka.operating_system import raise_open_file_limit
 
-READY_TIMEOUT_S = 90.0
-HEALTHY_TIMEOUT_S = 90.0
 _KNOWN_ON_KAFKA = ("duplicate", "group-offset-lost")
 _NOT_RECOVERED = "the cluster did not recover."
-
-
-class ChaosError(Exception):
-    """The run could not be completed. The message gives the reason."""
-
-
-class InvalidOptions(ChaosError):
-    """The options of the run are invalid. Nothing was started."""
-
-
-@attrs.frozen(kw_only=True)
-class Options:
-    """The options of a chaos run."""
-
-    time_s: float = 120.0
-    faults: str = DEFAULT_FAULTS
-    fault_interval_s: float | None = None
-    """The time from the start of one fault to the start of the next. By default, faults follow each other after a few seconds."""
-    overlap: int = 1
-    """The number of random faults that may be active at once."""
-    busy_loops: int = 0
-    """The number of processes that compete for CPU time during `time_s`."""
-    system: str = "raftkafka"
-    broken_rules: str = ""
-    like_kafka: bool = False
-    settings: Mapping[str, str] = attrs.field(factory=dict)
-    """Broker or topic configs for all nodes."""
-    max_outage_s: float | None = None
-    """The run fails if an outage is longer. By default, outages are only reported."""
-    seed: int = 1
-    node_count: int = 3
-    cluster: str = ""
-    """The name of a running cluster to use instead of a temporary one."""
-    script: tuple[Step, ...] = ()
-    """Faults at fixed times, instead of random faults from the seed."""
-    min_after_plan_s: float | None = None
-    """If this is set, the run continues for at least this long after the last fault has recovered, even beyond `time_s`."""
-    command: str = ""
-    """The command that repeats the run."""
-    workload: WorkloadSettings = attrs.field(factory=WorkloadSettings)
-    directory: Path = Path("chaos")
-    """The parent directory of the report directories."""
 
 
 @attrs.frozen(kw_only=True)
@@ -190,45 +143,6 @@ def _nemesis(options: Options, node_ids: Sequence[int]) -> MakeNemesis:
     return lambda cluster, recording, stop: Nemesis(cluster=cluster, plan=plan, recording=recording, stop=stop)
 
 
-def checked_plan(options: Options, node_ids: Sequence[int], runtime: Runtime = Runtime.REAL) -> tuple[Step, ...]:
-    """Returns the faults of a run. Raises `InvalidOptions` if the cluster cannot execute them."""
-    try:
-        plan = _plan(options, runtime, node_ids)
-        supports = supported_needs(is_raftkafka=options.system == "raftkafka", has_control_sockets=not options.cluster)
-        for step in plan:
-            require_supported(step.fault, node_ids=node_ids, supports=supports)
-    except InvalidFault as error:
-        raise InvalidOptions(str(error)) from None
-    return plan
-
-
-def _plan(options: Options, runtime: Runtime, node_ids: Sequence[int]) -> tuple[Step, ...]:
-    if options.system not in SYSTEMS:
-        raise InvalidOptions(f"there is no system {options.system!r}. The systems are: {', '.join(SYSTEMS)}.")
-    if options.broken_rules and options.system != "raftkafka":
-        raise InvalidOptions("safety rules can be disabled only in raftkafka.")
-    if options.node_count < 1 or options.time_s <= 0:
-        raise InvalidOptions("a run needs at least one node and a positive duration.")
-    return options.script or random_plan(
-        seed=options.seed,
-        faults=faults_named(options.faults, runtime, node_ids=node_ids),
-        time_s=options.time_s,
-        interval_s=options.fault_interval_s,
-        overlap=options.overlap,
-        failover_s=KAFKA_FAILOVER_S if options.system == "kafka" or options.like_kafka else 0.0,
-    )
-
-
-def report_directory(options: Options) -> Path:
-    stem = f"{time.strftime('%Y%m%d-%H%M%S')}-{options.system}"
-    for suffix in ("", *(f"-{number}" for number in range(2, 100))):
-        directory = options.directory / (stem + suffix)
-        with contextlib.suppress(FileExistsError):
-            directory.mkdir(parents=True)
-            return directory
-    raise ChaosError(f"too many reports with the same timestamp in {options.directory}. Try again.")
-
-
 def _make(options: Options, scratch: Path) -> Nodes:
     try:
         return make_cluster(
@@ -267,17 +181,6 @@ def _prepare(options: Options, cluster: Nodes, load: Load, directory: Path, line
     load.prepare(warms_up=options.system == "kafka")
     if not poll_until(cluster.is_healthy, timeout_s=READY_TIMEOUT_S, interval_s=0.1):
         raise ChaosError(f"the new topics were not healthy within {READY_TIMEOUT_S:.0f} s; the logs are in {directory}.")
-
-
-def start_nodes(cluster: Nodes, directory: Path) -> None:
-    """Starts a new cluster, and waits until it is ready. Raises `ChaosError`."""
-    try:
-        cluster.start(cluster.node_ids)
-        is_ready = cluster.wait_until_ready(cluster.layout.nodes, timeout_s=READY_TIMEOUT_S)
-    except ClusterError as error:
-        raise ChaosError(str(error)) from None
-    if not is_ready:
-        raise ChaosError(f"the cluster was not ready within {READY_TIMEOUT_S:.0f} s; the logs are in {directory}.")
 
 
 def _run_workload(
@@ -418,14 +321,6 @@ def _close(options: Options, cluster: Nodes, directory: Path, log_starts: Mappin
         keep_logs(cluster, directory, log_starts)
 
 
-def keep_logs(cluster: Nodes, directory: Path, log_starts: Mapping[int, int]) -> None:
-    """Copies what the nodes have logged since the start of the run into the report directory."""
-    for node in cluster.layout.nodes:
-        if node.log_path.exists():
-            logged = log_files.read_log(node.log_path, log_starts.get(node.node_id, 0))
-            (directory / f"node{node.node_id}.log").write_bytes(logged)
-
-
 def _options_as_text(options: Options, node_count: int) -> dict[str, str]:
     clients = {
         "partitions": str(options.workload.partitions),
@@ -470,21 +365,3 @@ def _check_and_report(options: Options, directory: Path, report: Report) -> RunR
         report.notes.append(f"The leader probe saw acknowledgements in {epochs} leader epochs of {options.workload.partitions} partitions.")
     write_report(directory, report, history, verdict)
     return RunResult(verdicts=verdicts_of(report, verdict), directory=directory, report=report)
-
-
-@contextlib.contextmanager
-def interrupts() -> Iterator[None]:
-    """Makes SIGTERM end a run like Ctrl-C. Also makes nodes that other threads launch start with SIGUSR1 ignored."""
-
-    def interrupt(_number: int, _frame: object) -> None:
-        raise KeyboardInterrupt
-
-    if threading.current_thread() is not threading.main_thread():
-        yield
-        return
-    before = signal.signal(signal.SIGTERM, interrupt)
-    try:
-        with fault_signal_ignored():
-            yield
-    finally:
-        signal.signal(signal.SIGTERM, before)

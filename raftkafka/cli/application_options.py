@@ -2,68 +2,37 @@
 
 from __future__ import annotations
 
-import math
-from collections.abc import Callable
+import itertools
+from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import click
 from click.core import ParameterSource
 
 from raftkafka.cli import instance_options
+from raftkafka.cli.chaos_sections import ChaosOption, Number, Section, option
 from raftkafka.cli.config_file import load_config, with_tables_of_file
-from raftkafka.cli.input_options import INPUT_NEEDS, INPUT_OPTIONS, INPUTS, check_input_options, input_of
-from raftkafka.cli.output_options import OUTPUT_NEEDS, OUTPUT_OPTIONS, outputs_of
+from raftkafka.cli.input_options import INPUT_OPTIONS, INPUTS, check_input_options, input_of
+from raftkafka.cli.output_options import OUTPUT_OPTIONS, outputs_of
 
 if TYPE_CHECKING:
     from jepsen_like.application.settings import Application
 
-F = TypeVar("F", bound=Callable[..., Any])
-
-_FOR_BUILT_IN_CLIENTS = (
-    "workers",
-    "transactional_workers",
-    "pipelined_producers",
-    "rate",
-    "consumers",
-    "subscribe",
-    "steady_rate",
-    "busy_loops",
-)
-_FAULT_CHOICES = ("faults", "plan_file", "scenario", "fault_interval_s", "overlap")
-_GENERAL = (
-    "verify",
-    "fail_on",
-    "allow",
-    "topics",
-    "start_timeout",
-    "outage",
-    "data_loss",
-    "racks",
-    "catch_up",
-    "seeds",
-    "advertise",
-    "port",
-)
-_CRASH_BY_DEFAULT = ("instances", "container", "kill_command", *INPUTS)
-_NEEDS = {
-    **instance_options.NEEDS,
-    **dict.fromkeys(_GENERAL, ("application",)),
-    **INPUT_NEEDS,
-    **OUTPUT_NEEDS,
-    "verify_while_running": ("verify",),
-}
-"""Each of these options needs one of the others."""
+_FAULT_CHOICES = ("--faults", "--plan", "--scenario", "--fault-interval", "--overlap")
+_CRASH_BY_DEFAULT = ("--instances", "--container", "--kill-command", *INPUTS)
 
 _OPTIONS = (
-    click.option(
+    option(
         "--run",
         "application",
+        section=Section.APPLICATION,
         metavar="COMMAND",
         help="The shell command that starts your application. It gets the brokers' addresses in KAFKA_BOOTSTRAP_SERVERS.",
     ),
-    click.option(
+    option(
         "--config",
+        section=Section.FILES,
         type=click.Path(path_type=Path),
         metavar="FILE",
         is_eager=True,
@@ -73,160 +42,207 @@ _OPTIONS = (
     *INPUT_OPTIONS,
     *OUTPUT_OPTIONS,
     *instance_options.OPTIONS,
-    click.option(
-        "--topics", metavar="TOPIC", multiple=True, help="Create this topic before the application starts. Repeat the option for more."
+    option(
+        "--topics",
+        section=Section.APPLICATION,
+        needs="--run",
+        metavar="TOPIC",
+        multiple=True,
+        help="Create this topic before the application starts. Repeat the option for more.",
     ),
-    click.option(
+    option(
         "--verify",
+        section=Section.OUTPUT,
+        needs="--run",
         metavar="COMMAND",
         help="Run this check on the healed cluster. It must exit with 0. RAFTKAFKA_ACCEPTED names a file with the inputs.",
     ),
-    click.option("--verify-while-running", is_flag=True, help="Run the --verify command before the application is stopped."),
-    click.option(
+    option(
+        "--verify-while-running",
+        "verifies_while_running",
+        section=Section.OUTPUT,
+        needs="--verify",
+        is_flag=True,
+        help="Run the --verify command before the application is stopped.",
+    ),
+    option(
         "--fail-on",
+        section=Section.RESULT,
+        needs="--run",
         type=click.Choice(["error", "warning"]),
         default="error",
         show_default=True,
         help="The least severe kind of finding that fails the run.",
     ),
-    click.option(
+    option(
         "--allow",
+        section=Section.RESULT,
+        needs="--run",
         metavar="FINDING[:CLIENT]",
         multiple=True,
         help="Accept this finding, for all clients or for one client id. Repeat the option for more.",
     ),
-    click.option(
+    option(
         "--start-timeout",
-        type=click.FloatRange(1, 3_600),
+        "start_timeout_s",
+        section=Section.APPLICATION,
+        needs="--run",
+        type=Number(1, 3_600),
         metavar="SECONDS",
         help="The longest wait for the application's first request. Default: 120.",
     ),
-    click.option(
+    option(
         "--outage",
-        type=click.FloatRange(0, 3_600),
+        "outage_s",
+        section=Section.RESULT,
+        needs="--run",
+        type=Number(0, 3_600),
         metavar="SECONDS",
         help="How long the default faults reject the writes to a topic before a crash. 0 omits this fault. "
         "Default: 15, 35, 65 or 130, depending on the seed.",
     ),
-    click.option(
+    option(
         "--data-loss",
+        "may_lose_data",
+        section=Section.RESULT,
+        needs="--run",
         is_flag=True,
         help="Add an unclean election to the default faults. It drops acknowledged records. "
         "Only a consumer that compares leader epochs reads all the records that replace them.",
     ),
-    click.option(
+    option(
         "--racks",
+        section=Section.RESULT,
+        needs="--run",
         metavar="A,B,...",
         help="The racks that the nodes get in turn. RAFTKAFKA_RACK names one of them for each instance. Default: a,b,c.",
     ),
-    click.option(
+    option(
         "--catch-up",
-        type=click.FloatRange(1, 3_600),
+        "catch_up_s",
+        section=Section.RESULT,
+        needs="--run",
+        type=Number(1, 3_600),
         metavar="SECONDS",
         help="The longest wait for the application after the last fault. "
         "Default: until it has made no progress for 60 s, or for longer if it was measured to be slow.",
     ),
-    click.option(
+    option(
         "--seeds",
+        section=Section.RESULT,
+        needs="--run",
         type=click.IntRange(1, 1_000),
         default=1,
         metavar="COUNT",
         help="Repeat the run with this many seeds, starting at --seed.",
     ),
-    click.option("--advertise", metavar="HOST", help="The address at which an application in a container reaches the brokers."),
-    click.option(
+    option(
+        "--advertise",
+        section=Section.CONTAINER,
+        needs="--run",
+        metavar="HOST",
+        help="The address at which an application in a container reaches the brokers.",
+    ),
+    option(
         "--port",
+        "first_port",
+        section=Section.APPLICATION,
+        needs="--run",
         type=click.IntRange(1, 65_499),
         help="The first of the ports on which the brokers listen for the application. Each instance gets one port on each node.",
     ),
 )
 
 
-def application_options(command: F) -> F:
+def application_options(command: Callable[..., Any]) -> Callable[..., Any]:
     """Adds the options to the command."""
-    for option in reversed(_OPTIONS):
-        command = option(command)
+    for add_option in reversed(_OPTIONS):
+        command = add_option(command)
     return command
 
 
-def given_options(context: click.Context) -> set[str]:
-    """Returns the names of the options that the command line or the file has."""
-    return {name for name in context.params if context.get_parameter_source(name) is not ParameterSource.DEFAULT}
+def given_options(context: click.Context) -> dict[str, ChaosOption]:
+    """Returns the options that the command line or the file has, by names such as `--run`."""
+    return {
+        parameter.opts[0]: parameter
+        for parameter in context.command.params
+        if isinstance(parameter, ChaosOption) and context.get_parameter_source(parameter.name or "") is not ParameterSource.DEFAULT
+    }
 
 
 def check_application_options(context: click.Context) -> None:
     """Raises a usage error for an option that the run would ignore."""
     given = given_options(context)
-    names = {option.name: option.opts[0] for option in context.command.params}
-    for name, needed in _NEEDS.items():
-        if name in given and given.isdisjoint(needed):
-            raise click.UsageError(f"{names[name]} needs {' or '.join(names[other] for other in needed)}.")
-    if "application" not in given:
+    for name, parameter in given.items():
+        if parameter.needs and given.keys().isdisjoint(parameter.needs):
+            raise click.UsageError(f"{name} needs {' or '.join(parameter.needs)}.")
+    if "--run" not in given:
         return
-    for name in ("application", "verify", *instance_options.COMMANDS):
-        if name in given and not context.params[name].strip():
-            raise click.UsageError(f"{names[name]} needs a command, but it is empty.")
-    for name in sorted(given.intersection(_FOR_BUILT_IN_CLIENTS)):
-        raise click.UsageError(f"{names[name]} cannot be combined with --run, which starts no built-in clients or load.")
-    check_input_options(context.params, given)
-    on_command_line = {name for name in given if context.get_parameter_source(name) is ParameterSource.COMMANDLINE}
-    for name in sorted(given.intersection(_FAULT_CHOICES)):
-        if "outage" in given:
-            raise click.UsageError(f"--outage is one of the default faults, so it cannot be combined with {names[name]}.")
-        # The faults of the command line replace those of the file, so that a run can be repeated with its plan.
-        is_replaced = name in on_command_line and "data_loss" not in on_command_line
-        if context.params["data_loss"] and not is_replaced:
-            raise click.UsageError(f"--data-loss is one of the default faults, so it cannot be combined with {names[name]}.")
-    for name in ("start_timeout", "outage", "catch_up"):
-        if name in given and math.isnan(context.params[name]):
-            raise click.UsageError(f"{names[name]} needs a number.")
     if context.params["cluster"] or context.params["system"] != "raftkafka":
         raise click.UsageError(
             "--run needs its own raftkafka brokers to record the clients, so it cannot be combined with --name or --system."
         )
+    for name, parameter in given.items():
+        if parameter.section is Section.BUILT_IN_CLIENTS and name != "--system":
+            raise click.UsageError(f"{name} cannot be combined with --run, which starts no built-in clients or load.")
+        if parameter.metavar == "COMMAND":
+            value = context.params[parameter.name or ""]
+            commands = value if parameter.multiple else [value]
+            if not all(command.strip() for command in commands):
+                raise click.UsageError(f"{name} needs a command, but it is empty.")
+    check_input_options(given)
+    _check_default_faults(context, given)
+
+
+def _check_default_faults(context: click.Context, given: Mapping[str, ChaosOption]) -> None:
+    """Raises a usage error if an option of the default faults is combined with other faults.
+
+    Faults on the command line replace those of the file, so that a run can be repeated with its plan.
+    """
+    on_command_line = {name for name, each in given.items() if context.get_parameter_source(each.name or "") is ParameterSource.COMMANDLINE}
+    is_used = {"--outage": "--outage" in given, "--data-loss": context.params["may_lose_data"]}
+    for choice, name in itertools.product(_FAULT_CHOICES, is_used):
+        is_replaced = choice in on_command_line and name not in on_command_line
+        if choice in given and is_used[name] and not is_replaced:
+            raise click.UsageError(f"{name} is one of the default faults, so it cannot be combined with {choice}.")
 
 
 def application_of(context: click.Context) -> Application:
-    """Returns the settings of a run, and reads its input file. Raises a usage error."""
+    """Returns the settings of a run, and reads its input file. Raises a usage error.
+
+    An option that has the name of a field of `Application` sets that field, unless its value needs a conversion here.
+    """
+    import attrs
+
     from jepsen_like.application.settings import Application
-    from jepsen_like.application.thresholds import START_TIMEOUT_S
     from raftkafka.cluster.advertising import checked_host
     from raftkafka.cluster.layout import ClusterError
 
     values = with_tables_of_file(context)
-    given = given_options(context)
+    given = given_options(context).keys()
     may_crash = not given.isdisjoint(_CRASH_BY_DEFAULT) if values["crash"] is None else values["crash"]
-    if values["outage"] and not may_crash:
+    if values["outage_s"] and not may_crash:
         raise click.UsageError("--outage ends in a crash, so it needs an input or --instances, and cannot be combined with --no-crash.")
     _check_topics(values)
     try:
         host = None if values["advertise"] is None else checked_host(values["advertise"])
     except ClusterError as error:
         raise click.UsageError(f"--advertise: {error}") from None
-    return Application(
-        command=values["application"],
+    unconverted = {name: values[name] for name in attrs.fields_dict(Application) if values.get(name) is not None}
+    return attrs.evolve(
+        Application(command=values["application"], **unconverted),
         directory=values["config"] and values["config"].absolute().parent,
         variables=instance_options.variables_of(values),
         controls=instance_options.controls_of(values),
-        setup=values["setup"],
-        teardown=values["teardown"],
-        verify=values["verify"],
-        verifies_while_running=values["verify_while_running"],
         fails_on_warnings=values["fail_on"] == "warning",
         allowed=[_allowance(text) for text in values["allow"]],
         has_own_faults=not given.isdisjoint(_FAULT_CHOICES),
-        instances=values["instances"],
+        has_time_limit="--time" in given,
         may_crash=may_crash,
-        may_lose_data=values["data_loss"],
         racks=_racks(values),
-        topics=values["topics"],
         input=input_of(values),
         outputs=outputs_of(values),
-        start_timeout_s=values["start_timeout"] or START_TIMEOUT_S,
-        outage_s=values["outage"],
-        catch_up_s=values["catch_up"],
         advertised_host=host,
-        first_port=values["port"],
     )
 
 
@@ -251,14 +267,14 @@ def _check_topics(values: dict[str, Any]) -> None:
     named = [("--input-topic", values["input_topic"])]
     named += (("--output-topic", topic) for topic in values["output_topic"])
     named += (("--topics", topic) for topic in values["topics"])
-    for option, topic in named:
+    for name, topic in named:
         try:
             if topic is not None:
                 validate_topic_name(topic)
         except ApiError as error:
-            raise click.UsageError(f"{option}: {error.message[:400]}.") from None
+            raise click.UsageError(f"{name}: {error.message[:400]}.") from None
         if topic in INTERNAL_TOPICS:
-            raise click.UsageError(f"{option}: {topic} is an internal topic.")
+            raise click.UsageError(f"{name}: {topic} is an internal topic.")
 
 
 def _allowance(text: str) -> tuple[str, str | None]:

@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 import attrs
 import click
 
 from raftkafka.base.tables import table
-from raftkafka.cli.application_options import application_of, given_options
+from raftkafka.cli.application_options import application_of
+from raftkafka.cli.chaos_command_line import command_line
 from raftkafka.cli.fault_options import fixed_plan
 
 if TYPE_CHECKING:
-    from jepsen_like.chaos.run import Options
+    from jepsen_like.chaos.options import Options
 
 DEFAULT_TIME_S = 30.0
 LIKE_KAFKA_TIME_S = 60.0
@@ -21,14 +21,14 @@ _EXIT_CODES = {"failed": 1, "unknown": 3, "passed": 0}
 """From the worst result to the best."""
 
 
-def run_application_tests(context: click.Context, options: Options, command_line: Callable[[click.Context], str]) -> int:
+def run_application_tests(context: click.Context, options: Options) -> int:
     """Returns the exit code of the worst result. Raises `ChaosError`."""
     from jepsen_like.application.reports.text_report import report_text
     from jepsen_like.application.running.run import run_application
     from raftkafka.base.printable import printable
 
-    application, count = application_of(context), context.params["seeds"]
-    application = attrs.evolve(application, has_time_limit="time_s" in given_options(context))
+    application = application_of(context)
+    count = context.params["seeds"]
     if not application.has_time_limit and not options.script:
         options = attrs.evolve(options, time_s=LIKE_KAFKA_TIME_S if options.like_kafka else DEFAULT_TIME_S)
     rows: list[tuple[int, str, str, str]] = []

@@ -3,26 +3,32 @@
 from __future__ import annotations
 
 import importlib.util
-import os
-import shlex
 import sys
 from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
 import click
 from click.core import ParameterSource
 
-from raftkafka.base.advice import own_name
 from raftkafka.cli.application_options import application_options, check_application_options
 from raftkafka.cli.application_runs import run_application_tests
-from raftkafka.cli.chaos_sections import SECTIONS
+from raftkafka.cli.chaos_command_line import command_line
+from raftkafka.cli.chaos_sections import Section, option
 from raftkafka.cli.fault_options import MAX_CHAOS_NODES, fault_list, fixed_plan, overlap_option, scenario_option, with_plan_lines
 from raftkafka.cli.help_sections import SectionedCommand
 from raftkafka.cli.setting_options import like_kafka_option, set_option
 from raftkafka.cluster.output_files import writable_folder
 from raftkafka.cluster.repeated_options import comma_joined
 
+if TYPE_CHECKING:
+    from jepsen_like.chaos.clients.worker import WorkloadSettings
+    from jepsen_like.chaos.options import Options
+
 BAD_INPUT = 2
 UNKNOWN = 3
+DEFAULT_TIME_S = 120.0
+WORKERS = 5
+TRANSACTIONAL_WORKERS = 2
 STEADY_PRODUCERS = 2
 PIPELINED_PRODUCERS = 2
 AFTER_THE_LAST_FAULT_S = 5.0
@@ -35,106 +41,143 @@ def _positive_seconds(_context: click.Context, _parameter: click.Parameter, seco
     return seconds
 
 
-@click.command("chaos", cls=SectionedCommand, sections=SECTIONS)
+@click.command("chaos", cls=SectionedCommand, sections=Section)
 @application_options
-@click.option(
+@option(
     "--time",
     "time_s",
+    section=Section.FAULTS,
     type=click.FloatRange(min=1),
     metavar="SECONDS",
     help="The duration in seconds. Default: 120, or the length of --plan. With --run, it limits the leadership faults, which otherwise "
     "take as long as they need, and --faults last for 30.",
 )
-@click.option(
+@option(
     "--faults",
+    section=Section.FAULTS,
     help='Comma-separated faults to inject at random, such as "pause,kill leader", or none; see --list. '
     "Default: crashes, pauses, restarts and network faults.",
 )
 @scenario_option
 @overlap_option
-@click.option("--fault-interval", "fault_interval_s", type=click.FloatRange(min=1), help="Start a fault at this interval in seconds.")
-@click.option("--busy-loops", type=click.IntRange(0, 200), default=0, help="Run this many processes that compete for CPU time.")
-@click.option(
+@option(
+    "--fault-interval",
+    "fault_interval_s",
+    section=Section.FAULTS,
+    type=click.FloatRange(min=1),
+    help="Start a fault at this interval in seconds.",
+)
+@option(
+    "--busy-loops",
+    section=Section.BUILT_IN_CLIENTS,
+    type=click.IntRange(0, 200),
+    default=0,
+    help="Run this many processes that compete for CPU time.",
+)
+@option(
     "--steady-rate",
+    section=Section.BUILT_IN_CLIENTS,
     type=click.FloatRange(1, 10_000),
     help="Send this many records per second in total, and read them with a classic group, a consumer group and a share group. "
     "Brokers and clients keep their default timeouts.",
 )
-@click.option("--system", default="raftkafka", show_default=True, help="The brokers to test: raftkafka, or kafka for Apache Kafka.")
-@click.option("--break", "broken_rules", multiple=True, callback=comma_joined, help="Comma-separated safety rules to disable in the nodes.")
+@option(
+    "--system",
+    section=Section.BUILT_IN_CLIENTS,
+    default="raftkafka",
+    show_default=True,
+    help="The brokers to test: raftkafka, or kafka for Apache Kafka.",
+)
+@option(
+    "--break",
+    "broken_rules",
+    section=Section.OWN_CLUSTER,
+    multiple=True,
+    callback=comma_joined,
+    help="Comma-separated safety rules to disable in the nodes.",
+)
 @like_kafka_option
 @set_option
-@click.option(
+@option(
     "--max-outage",
     "max_outage_s",
+    section=Section.FILES,
     type=float,
     callback=_positive_seconds,
     metavar="SECONDS",
     help="Fail the run if an outage lasts longer. By default, outages are only reported.",
 )
-@click.option("--seed", type=int, default=1, show_default=True, help="The random seed for faults and client operations.")
-@click.option("--nodes", "node_count", type=click.IntRange(1, MAX_CHAOS_NODES), default=3, show_default=True, help="The number of nodes.")
-@click.option("--name", "cluster", default="", help="Inject the faults into this running cluster, while your own clients use it.")
-@click.option("--plan", "plan_file", metavar="FILE", help="Inject the faults in this file, which has the format of `raftkafka sim --plan`.")
-@click.option("--workers", type=click.IntRange(0, 100), help="The number of concurrent clients. Default: 5, or 0 with --name.")
-@click.option(
+@option("--seed", section=Section.FAULTS, type=int, default=1, show_default=True, help="The random seed for faults and client operations.")
+@option(
+    "--nodes",
+    "node_count",
+    section=Section.OWN_CLUSTER,
+    type=click.IntRange(1, MAX_CHAOS_NODES),
+    default=3,
+    show_default=True,
+    help="The number of nodes.",
+)
+@option(
+    "--name",
+    "cluster",
+    section=Section.RUNNING_CLUSTER,
+    default="",
+    help="Inject the faults into this running cluster, while your own clients use it.",
+)
+@option(
+    "--plan",
+    "plan_file",
+    section=Section.FAULTS,
+    metavar="FILE",
+    help="Inject the faults in this file, which has the format of `raftkafka sim --plan`.",
+)
+@option(
+    "--workers",
+    section=Section.BUILT_IN_CLIENTS,
+    type=click.IntRange(0, 100),
+    help="The number of concurrent clients. Default: 5, or 0 with --name.",
+)
+@option(
     "--transactional-workers",
+    section=Section.BUILT_IN_CLIENTS,
     type=click.IntRange(0, 100),
     help="The number of additional transactional clients. Default: 2, or 0 with --name.",
 )
-@click.option(
+@option(
     "--pipelined-producers",
+    section=Section.BUILT_IN_CLIENTS,
     type=click.IntRange(0, 100),
     help="The number of additional producers that keep five requests in flight. Default: 2, or 0 without workers.",
 )
-@click.option(
-    "--rate", type=click.FloatRange(min=0.1), default=60.0, show_default=True, help="The maximum operations per second of each client."
+@option(
+    "--rate",
+    section=Section.BUILT_IN_CLIENTS,
+    type=click.FloatRange(min=0.1),
+    default=60.0,
+    show_default=True,
+    help="The maximum operations per second of each client.",
 )
-@click.option(
+@option(
     "--consumers",
+    section=Section.BUILT_IN_CLIENTS,
     type=click.Choice(["assign", "classic", "consumer", "share"]),
     default="assign",
     show_default=True,
     help="How consumers get partitions: by manual assignment, or from a group of this type.",
 )
-@click.option("--subscribe", is_flag=True, help="The same as --consumers classic.")
-@click.option(
+@option("--subscribe", section=Section.BUILT_IN_CLIENTS, is_flag=True, help="The same as --consumers classic.")
+@option(
     "--output",
+    section=Section.FILES,
     type=click.Path(path_type=Path),
     callback=writable_folder,
     default=Path("reports/chaos"),
     show_default=True,
     help="The directory for reports.",
 )
-@click.option("--list", "list_faults", is_flag=True, help="List the faults, their targets and the scenarios, and exit.")
-def chaos(
-    application: str | None,
-    time_s: float | None,
-    faults: str | None,
-    scenario: str | None,
-    overlap: int,
-    fault_interval_s: float | None,
-    busy_loops: int,
-    steady_rate: float | None,
-    system: str,
-    broken_rules: str,
-    like_kafka: bool,
-    settings: dict[str, str],
-    max_outage_s: float | None,
-    seed: int,
-    node_count: int,
-    cluster: str,
-    plan_file: str | None,
-    workers: int | None,
-    transactional_workers: int | None,
-    pipelined_producers: int | None,
-    rate: float,
-    consumers: str,
-    subscribe: bool,
-    output: Path,
-    list_faults: bool,
-    **_application_options: object,
-) -> None:
+@option("--list", "list_faults", section=Section.FAULTS, is_flag=True, help="List the faults, their targets and the scenarios, and exit.")
+@click.pass_context
+def chaos(context: click.Context, /, **values: Any) -> None:
     """Inject faults under client load and check consistency.
 
     The brokers are real processes and the clients are real Kafka clients. The command has three modes.
@@ -166,56 +209,22 @@ def chaos(
             err=True,
         )
         sys.exit(BAD_INPUT)
-    from jepsen_like.chaos.clients.worker import Consumers, WorkloadSettings
-    from jepsen_like.chaos.run import ChaosError, InvalidOptions, Options, run_chaos
+    from jepsen_like.chaos.options import ChaosError, InvalidOptions
     from raftkafka.base.rules import UnknownRule, rules_named
-    from raftkafka.cluster.faults.plans import DEFAULT_FAULTS, plan_length_s
 
-    if list_faults:
+    if values["list_faults"]:
         click.echo(fault_list())
         return
-    check_application_options(click.get_current_context())
-    script = fixed_plan(click.get_current_context())
-    if steady_rate:
-        _reject_with_steady_rate(click.get_current_context())
-        workers = STEADY_PRODUCERS if workers is None else workers
-    workers = (0 if cluster else 5) if workers is None else workers
-    transactional_workers = (0 if cluster else 2) if transactional_workers is None else transactional_workers
-    if pipelined_producers is None:
-        pipelined_producers = PIPELINED_PRODUCERS if workers and not steady_rate else 0
-    options = Options(
-        time_s=time_s or (plan_length_s(script) + AFTER_THE_LAST_FAULT_S if script else 120.0),
-        cluster=cluster,
-        script=script,
-        min_after_plan_s=AFTER_THE_LAST_FAULT_S if script and time_s is None else None,
-        command=_command_line(click.get_current_context()),
-        faults=faults if faults is not None else DEFAULT_FAULTS,
-        fault_interval_s=fault_interval_s,
-        overlap=overlap,
-        busy_loops=busy_loops,
-        system=system,
-        broken_rules=broken_rules,
-        like_kafka=like_kafka,
-        settings=settings,
-        max_outage_s=max_outage_s,
-        seed=seed,
-        node_count=node_count,
-        workload=WorkloadSettings(
-            workers=workers,
-            transactional_workers=transactional_workers,
-            pipelined_producers=pipelined_producers,
-            operations_per_s=rate,
-            steady_records_per_s=steady_rate or 0.0,
-            consumers=Consumers.CLASSIC if subscribe else Consumers(consumers),
-        ),
-        directory=output,
-    )
-    options = with_plan_lines(click.get_current_context(), options)
+    check_application_options(context)
+    options = _shared_options(context)
     try:
-        rules_named(broken_rules)
-        if application is not None:
-            sys.exit(run_application_tests(click.get_current_context(), options, _command_line))
-        done = run_chaos(options)
+        rules_named(values["broken_rules"])
+        if values["application"] is not None:
+            exit_code = run_application_tests(context, options)
+        elif values["cluster"]:
+            exit_code = _inject_into_running_cluster(context, options)
+        else:
+            exit_code = _test_brokers(context, options)
     except (UnknownRule, InvalidOptions) as error:
         click.echo(str(error), err=True)
         sys.exit(BAD_INPUT)
@@ -225,9 +234,80 @@ def chaos(
     except KeyboardInterrupt:
         click.echo("interrupted before there was anything to report. All processes have been stopped.", err=True)
         sys.exit(UNKNOWN)
+    sys.exit(exit_code)
+
+
+def _shared_options(context: click.Context) -> Options:
+    """Returns the options that all modes have. Raises a usage error."""
+    from jepsen_like.chaos.options import Options
+    from raftkafka.cluster.faults.plans import DEFAULT_FAULTS, plan_length_s
+
+    values = context.params
+    script = fixed_plan(context)
+    options = Options(
+        time_s=values["time_s"] or (plan_length_s(script) + AFTER_THE_LAST_FAULT_S if script else DEFAULT_TIME_S),
+        cluster=values["cluster"],
+        script=script,
+        min_after_plan_s=AFTER_THE_LAST_FAULT_S if script and values["time_s"] is None else None,
+        command=command_line(context),
+        faults=DEFAULT_FAULTS if values["faults"] is None else values["faults"],
+        fault_interval_s=values["fault_interval_s"],
+        overlap=values["overlap"],
+        busy_loops=values["busy_loops"],
+        system=values["system"],
+        broken_rules=values["broken_rules"],
+        like_kafka=values["like_kafka"],
+        settings=values["settings"],
+        max_outage_s=values["max_outage_s"],
+        seed=values["seed"],
+        node_count=values["node_count"],
+        directory=values["output"],
+    )
+    return with_plan_lines(context, options)
+
+
+def _test_brokers(context: click.Context, options: Options) -> int:
+    """Tests a temporary cluster with the built-in clients, and returns the exit code."""
+    return _run_with_clients(options, _workload(context, workers=WORKERS, transactional_workers=TRANSACTIONAL_WORKERS))
+
+
+def _inject_into_running_cluster(context: click.Context, options: Options) -> int:
+    """Injects faults into the user's cluster, which gets built-in clients only on request. Returns the exit code."""
+    return _run_with_clients(options, _workload(context, workers=0, transactional_workers=0))
+
+
+def _run_with_clients(options: Options, workload: WorkloadSettings) -> int:
+    import attrs
+
+    from jepsen_like.chaos.run import run_chaos
+
+    done = run_chaos(attrs.evolve(options, workload=workload))
     click.echo((done.directory / "report.txt").read_text(), nl=False)
     click.echo(f"\n{done.directory / 'report.html'}")
-    sys.exit(done.exit_code)
+    return done.exit_code
+
+
+def _workload(context: click.Context, *, workers: int, transactional_workers: int) -> WorkloadSettings:
+    """Returns the built-in clients. The arguments are the mode's defaults. Raises a usage error."""
+    from jepsen_like.chaos.clients.worker import Consumers, WorkloadSettings
+
+    values = context.params
+
+    def chosen(name: str, default: int) -> int:
+        return default if values[name] is None else int(values[name])
+
+    steady_rate = values["steady_rate"]
+    if steady_rate:
+        _reject_with_steady_rate(context)
+    workers = chosen("workers", STEADY_PRODUCERS if steady_rate else workers)
+    return WorkloadSettings(
+        workers=workers,
+        transactional_workers=chosen("transactional_workers", transactional_workers),
+        pipelined_producers=chosen("pipelined_producers", PIPELINED_PRODUCERS if workers and not steady_rate else 0),
+        operations_per_s=values["rate"],
+        steady_records_per_s=steady_rate or 0.0,
+        consumers=Consumers.CLASSIC if values["subscribe"] else Consumers(values["consumers"]),
+    )
 
 
 def _reject_with_steady_rate(context: click.Context) -> None:
@@ -237,28 +317,6 @@ def _reject_with_steady_rate(context: click.Context) -> None:
             raise click.UsageError(f"--{name.replace('_', '-')} cannot be combined with --steady-rate, which chooses the clients.")
     if context.params["workers"] == 0:
         raise click.UsageError("--steady-rate needs at least one producer, but --workers is 0.")
-
-
-def _command_line(context: click.Context) -> str:
-    """Returns the command line that reproduces this run: every option that the user gave, and always the seed."""
-    home = os.environ.get("RAFTKAFKA_HOME")
-    words = [*([f"RAFTKAFKA_HOME={shlex.quote(home)}"] if home and context.params["cluster"] else []), own_name(), "chaos"]
-    for parameter in context.command.params:
-        name = parameter.name or ""
-        value = context.params[name]
-        if name == "seeds" or (name != "seed" and context.get_parameter_source(name) is not ParameterSource.COMMANDLINE):
-            continue
-        if isinstance(value, tuple):
-            words += [f"{parameter.opts[0]} {shlex.quote(each)}" for each in value]
-        elif isinstance(value, dict):
-            words += [f"{parameter.opts[0]} {shlex.quote(f'{key}={each}')}" for key, each in value.items()]
-        else:
-            words += (
-                [(parameter.opts if value else parameter.secondary_opts)[0]]
-                if isinstance(value, bool)
-                else [parameter.opts[0], shlex.quote(str(value))]
-            )
-    return " ".join(words)
 
 
 @click.command("check")

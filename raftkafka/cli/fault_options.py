@@ -11,20 +11,24 @@ import attrs
 import click
 from click.core import ParameterSource
 
+from raftkafka.cli.chaos_sections import Section, option
+
 if TYPE_CHECKING:
-    from jepsen_like.chaos.run import Options
+    from jepsen_like.chaos.options import Options
     from raftkafka.cluster.faults.plans import Plan, Step
     from raftkafka.cluster.layout import NodeLayout
 
 MAX_OVERLAP = 8
 MAX_CHAOS_NODES = 9
 _PLAN_TEXT = "raftkafka.plan_text"
+_NAME_WIDTH = 36
 
-scenario_option = click.option(
-    "--scenario", metavar="NAME", help="Inject the faults of a named scenario, such as leader-crash; see --list."
+scenario_option = option(
+    "--scenario", section=Section.FAULTS, metavar="NAME", help="Inject the faults of a named scenario, such as leader-crash; see --list."
 )
-overlap_option = click.option(
+overlap_option = option(
     "--overlap",
+    section=Section.FAULTS,
     type=click.IntRange(1, MAX_OVERLAP),
     default=1,
     is_flag=False,
@@ -49,9 +53,9 @@ def fixed_plan(context: click.Context) -> tuple[Step, ...]:
         "--fault-interval": given["fault_interval_s"],
         "--overlap": given["overlap"] > 1,
     }
-    for option, is_given in conflicts.items():
+    for name, is_given in conflicts.items():
         if is_given:
-            raise click.UsageError(f"{option} cannot be combined with {chosen}, which gives the time of each fault.")
+            raise click.UsageError(f"{name} cannot be combined with {chosen}, which gives the time of each fault.")
     if given["plan_file"] is not None:
         return _chaos_plan(context).steps
     is_like_kafka = given["system"] == "kafka" or given["like_kafka"]
@@ -167,9 +171,14 @@ def fault_list() -> str:
     lines = []
     for title, kinds in SECTIONS.items():
         real = {name: kind for name, kind in kinds.items() if kind.only is not Runtime.SIMULATOR}
-        rows = [f"  {parse_fault(name, Runtime.APPLICATION)!s:<33}{kind.summary}" for name, kind in real.items()]
-        lines += [f"{title}:", *rows, ""]
+        if real:
+            rows = [_list_row(str(parse_fault(name, Runtime.APPLICATION)), kind.summary) for name, kind in real.items()]
+            lines += [f"{title}:", *rows, ""]
     lines += ["Each fault is shown with its default target and amount, which you can omit or replace.", f"Targets: {TARGETS}"]
     lines += [f"Instances: any, or i1, i2, ... The option at={'|'.join(MOMENTS)} aims a kill or a pause.", ""]
-    lines += ["Scenarios:", *(f"  {name:<33}{scenario.summary}" for name, scenario in SCENARIOS.items())]
+    lines += ["Scenarios:", *(_list_row(name, scenario.summary) for name, scenario in SCENARIOS.items())]
     return "\n".join(lines)
+
+
+def _list_row(name: str, summary: str) -> str:
+    return f"  {name:<{_NAME_WIDTH}}  {summary}"

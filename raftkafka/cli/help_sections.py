@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 import click
@@ -56,19 +56,18 @@ class SectionedGroup(click.Group):
 
 
 class SectionedCommand(click.Command):
-    """Lists options under headings. `sections` maps each heading to option names, and the remaining options come last."""
+    """Lists each option under the heading in its attribute `section`. `sections` orders the headings, and other options come last."""
 
-    def __init__(self, *arguments: Any, sections: Mapping[str, Sequence[str]], **options: Any) -> None:
+    def __init__(self, *arguments: Any, sections: Iterable[str], **options: Any) -> None:
         super().__init__(*arguments, **options)
-        self.sections = sections
+        self.sections = [str(heading) for heading in sections]
 
     def option_sections(self) -> dict[str, list[click.Parameter]]:
         """Returns all options but `--help` by heading."""
-        unlisted = {option.opts[0]: option for option in self.params}
-        sections = {}
-        for heading, names in self.sections.items():
-            sections[heading] = [unlisted.pop(name) for name in names]
-        return {**sections, _OTHER_OPTIONS: list(unlisted.values())}
+        sections: dict[str, list[click.Parameter]] = {heading: [] for heading in (*self.sections, _OTHER_OPTIONS)}
+        for option in self.params:
+            sections[getattr(option, "section", _OTHER_OPTIONS)].append(option)
+        return sections
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         sections = self.option_sections()

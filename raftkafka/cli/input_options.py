@@ -2,68 +2,97 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
 
+from raftkafka.cli.chaos_sections import Number, Section, option
+
 if TYPE_CHECKING:
     from jepsen_like.application.inputs.settings import Header, Input
 
-INPUTS = ("input_topic", "input_command")
+INPUTS = ("--input-topic", "--input-command")
 """A run has an input if it has one of these options."""
-_FOR_OWN_RECORDS = ("input_template", "input_file", "input_key", "input_header")
+_FOR_OWN_RECORDS = ("--input-template", "--input-file", "--input-key", "--input-header")
 """The options that describe records which the run produces itself."""
-INPUT_NEEDS = {
-    **dict.fromkeys(INPUTS, ("application",)),
-    **dict.fromkeys((*_FOR_OWN_RECORDS, "input_poison"), ("input_topic",)),
-    **dict.fromkeys(("input_rate", "input_duplicates"), INPUTS),
-    "input_id": ("input_file",),
-}
-"""Each of these options needs one of the others."""
 
 INPUT_OPTIONS = (
-    click.option("--input-topic", metavar="TOPIC", help="Feed records to this topic."),
-    click.option(
+    option("--input-topic", section=Section.INPUT, needs="--run", metavar="TOPIC", help="Feed records to this topic."),
+    option(
         "--input-template",
+        section=Section.INPUT,
+        needs="--input-topic",
         metavar="TEXT",
         help="The value of each input, in which {id} becomes a unique number and {key} one of twelve keys. "
         "It may also contain {uuid}, {now}, {now_ms} and {now_s}.",
     ),
-    click.option("--input-file", type=click.Path(path_type=Path), metavar="FILE", help="Feed the lines of this JSON Lines file."),
-    click.option("--input-id", default="id", metavar="FIELD", show_default=True, help="The field of a line that holds its unique id."),
-    click.option(
+    option(
+        "--input-file",
+        section=Section.INPUT,
+        needs="--input-topic",
+        type=click.Path(path_type=Path),
+        metavar="FILE",
+        help="Feed the lines of this JSON Lines file.",
+    ),
+    option(
+        "--input-id",
+        section=Section.INPUT,
+        needs="--input-file",
+        default="id",
+        metavar="FIELD",
+        show_default=True,
+        help="The field of a line that holds its unique id.",
+    ),
+    option(
         "--input-key",
+        section=Section.INPUT,
+        needs="--input-topic",
         metavar="TEXT",
         help="The template of each input's key (default: {key}). "
         "With a file of records, this names the field that holds the key (default: the id).",
     ),
-    click.option("--input-header", metavar="NAME=TEMPLATE", multiple=True, help="A header of each input. Repeat the option for more."),
-    click.option(
+    option(
+        "--input-header",
+        section=Section.INPUT,
+        needs="--input-topic",
+        metavar="NAME=TEMPLATE",
+        multiple=True,
+        help="A header of each input. Repeat the option for more.",
+    ),
+    option(
         "--input-command",
+        section=Section.INPUT,
+        needs="--run",
         metavar="COMMAND",
         help="Let this command send the input. It reads one id from each line of its standard input, and prints each id that was accepted.",
     ),
-    click.option("--input-rate", type=click.FloatRange(0.1, 2_000), help="Inputs per second. By default, the run chooses the rate."),
-    click.option("--input-poison", metavar="TEXT", help="Also feed one record with this value, which the application must get past."),
-    click.option("--input-duplicates", is_flag=True, help="Feed every twentieth input twice."),
+    option(
+        "--input-rate",
+        section=Section.INPUT,
+        needs=INPUTS,
+        type=Number(0.1, 2_000),
+        help="Inputs per second. By default, the run chooses the rate.",
+    ),
+    option(
+        "--input-poison",
+        section=Section.INPUT,
+        needs="--input-topic",
+        metavar="TEXT",
+        help="Also feed one record with this value, which the application must get past.",
+    ),
+    option("--input-duplicates", section=Section.INPUT, needs=INPUTS, is_flag=True, help="Feed every twentieth input twice."),
 )
 
 
-def check_input_options(values: Mapping[str, Any], given: Collection[str]) -> None:
-    """Raises a usage error for input options that contradict each other, or that have no usable value."""
-    if "input_command" in given:
-        if not values["input_command"].strip():
-            raise click.UsageError("--input-command needs a command, but it is empty.")
-        for name in _FOR_OWN_RECORDS:
-            if name in given:
-                raise click.UsageError(f"--{name.replace('_', '-')} cannot be combined with --input-command, which makes the input itself.")
-    if "input_template" in given and "input_file" in given:
+def check_input_options(given: Collection[str]) -> None:
+    """Raises a usage error for input options that contradict each other."""
+    for name in _FOR_OWN_RECORDS:
+        if name in given and "--input-command" in given:
+            raise click.UsageError(f"{name} cannot be combined with --input-command, which makes the input itself.")
+    if "--input-template" in given and "--input-file" in given:
         raise click.UsageError("--input-template cannot be combined with --input-file. Choose one of them.")
-    if "input_rate" in given and math.isnan(values["input_rate"]):
-        raise click.UsageError("--input-rate needs a number.")
 
 
 def input_of(values: Mapping[str, Any]) -> Input | None:
@@ -72,7 +101,7 @@ def input_of(values: Mapping[str, Any]) -> Input | None:
     from jepsen_like.application.inputs.settings import DEFAULT_KEY_TEMPLATE, DEFAULT_VALUE_TEMPLATE, Input, InvalidInput
     from jepsen_like.application.inputs.templates import TemplateChecker
 
-    if all(values[name] is None for name in INPUTS):
+    if values["input_topic"] is None and values["input_command"] is None:
         return None
     template = DEFAULT_VALUE_TEMPLATE if values["input_template"] is None else values["input_template"]
     source = Input(

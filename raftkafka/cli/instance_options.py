@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from raftkafka.cli.chaos_sections import Section, option
 from raftkafka.cluster.repeated_options import warn
 
 if TYPE_CHECKING:
@@ -19,49 +20,88 @@ _PLAIN_COMMANDS = ("setup", "teardown", "verify")
 """These commands keep their braces, and read variables instead."""
 _ENGINE_TIMEOUT_S = 60.0
 
-NEEDS = {
-    **dict.fromkeys(("instances", "crash", "env", "setup", "teardown", "container", *_CONTROL_COMMANDS), ("application",)),
-    "container_engine": ("container",),
-}
-"""Each of these options needs one of the others."""
-COMMANDS = ("setup", "teardown", *_CONTROL_COMMANDS)
-"""The options whose value is a shell command."""
-
 OPTIONS = (
-    click.option("--instances", type=click.IntRange(1, MAX_INSTANCES), default=1, help="Run this many instances of the application."),
-    click.option(
+    option(
+        "--instances",
+        section=Section.APPLICATION,
+        needs="--run",
+        type=click.IntRange(1, MAX_INSTANCES),
+        default=1,
+        help="Run this many instances of the application.",
+    ),
+    option(
         "--crash/--no-crash",
+        section=Section.RESULT,
+        needs="--run",
         default=None,
         help="Whether the default faults kill, restart and pause the application. "
         "By default, they do if the run has --instances, an input or a container.",
     ),
-    click.option(
+    option(
         "--env",
+        section=Section.APPLICATION,
+        needs="--run",
         metavar="NAME=VALUE",
         multiple=True,
         help="Set a variable for all commands. The value may contain {bootstrap}, {broker}, {instance}, {port}, {port:NAME}, "
         "{dir}, {scratch}, {shared_port} and {shared_port:NAME}. Repeat the option for more.",
     ),
-    click.option(
+    option(
         "--setup",
+        section=Section.APPLICATION,
+        needs="--run",
         metavar="COMMAND",
         help="Run this before the application, for example to start its database. What it starts runs until the end.",
     ),
-    click.option("--teardown", metavar="COMMAND", help="Run this at the end, even after an error or Ctrl-C."),
-    click.option(
+    option(
+        "--teardown",
+        section=Section.APPLICATION,
+        needs="--run",
+        metavar="COMMAND",
+        help="Run this at the end, even after an error or Ctrl-C.",
+    ),
+    option(
         "--container",
+        section=Section.CONTAINER,
+        needs="--run",
         metavar="NAME",
         help="The name of the container that --run starts. The run kills, pauses and stops it. It may contain {instance}.",
     ),
-    click.option(
+    option(
         "--container-engine",
+        section=Section.CONTAINER,
+        needs="--container",
         type=click.Choice(["docker", "podman"]),
         help="The program that runs the container. Default: the one that the --run command names, or else the one that is installed.",
     ),
-    click.option("--kill-command", metavar="COMMAND", help="Kill an instance with this command instead of SIGKILL."),
-    click.option("--stop-command", metavar="COMMAND", help="Shut an instance down with this command instead of SIGTERM."),
-    click.option("--pause-command", metavar="COMMAND", help="Pause an instance with this command instead of SIGSTOP."),
-    click.option("--resume-command", metavar="COMMAND", help="Resume an instance with this command instead of SIGCONT."),
+    option(
+        "--kill-command",
+        section=Section.CONTAINER,
+        needs="--run",
+        metavar="COMMAND",
+        help="Kill an instance with this command instead of SIGKILL.",
+    ),
+    option(
+        "--stop-command",
+        section=Section.CONTAINER,
+        needs="--run",
+        metavar="COMMAND",
+        help="Shut an instance down with this command instead of SIGTERM.",
+    ),
+    option(
+        "--pause-command",
+        section=Section.CONTAINER,
+        needs="--run",
+        metavar="COMMAND",
+        help="Pause an instance with this command instead of SIGSTOP.",
+    ),
+    option(
+        "--resume-command",
+        section=Section.CONTAINER,
+        needs="--run",
+        metavar="COMMAND",
+        help="Resume an instance with this command instead of SIGCONT.",
+    ),
 )
 
 
@@ -135,12 +175,12 @@ def _warn_of_placeholders_in_commands(values: Mapping[str, Any], *, is_run_expan
 
     commands = {f"--{name.replace('_', '-')}": values[name] for name in (*_CONTROL_COMMANDS, *_PLAIN_COMMANDS) if values[name]}
     commands["--run"] = values["application"]
-    for option, command in commands.items():
-        is_expanded = is_run_expanded if option == "--run" else option.endswith("-command")
+    for name, command in commands.items():
+        is_expanded = is_run_expanded if name == "--run" else name.endswith("-command")
         if is_expanded:
-            _warn_of_near_misses(command, where=option)
+            _warn_of_near_misses(command, where=name)
         elif found := placeholders_in(command):
-            warn(f"{option} contains {found[0]}, which is not replaced there. For its value, pass --env NAME={found[0]} and write $NAME.")
+            warn(f"{name} contains {found[0]}, which is not replaced there. For its value, pass --env NAME={found[0]} and write $NAME.")
 
 
 def _warn_of_near_misses(text: str, *, where: str) -> None:

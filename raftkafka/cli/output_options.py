@@ -8,51 +8,59 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from raftkafka.cli.chaos_sections import Section, option
 from raftkafka.cli.input_options import INPUTS
 
 if TYPE_CHECKING:
     from jepsen_like.application.outputs.settings import Outputs, Range
 
 MAX_COUNT = 1_000
-_OUTPUTS = ("output_topic", "output_command")
+_OUTPUTS = ("--output-topic", "--output-command")
 _COUNT = re.compile(r"((?P<topic>.+)=)?(?P<least>[0-9]{1,9})(-(?P<most>[0-9]{1,9}))?")
 
-OUTPUT_NEEDS = {
-    **dict.fromkeys(_OUTPUTS, INPUTS),
-    **dict.fromkeys(("output_match", "output_count", "guarantee", "ordered"), _OUTPUTS),
-}
-"""Each of these options needs one of the others."""
-
 OUTPUT_OPTIONS = (
-    click.option(
-        "--output-topic", metavar="TOPIC", multiple=True, help="Look for the id of each input in this topic. Repeat the option for more."
+    option(
+        "--output-topic",
+        section=Section.OUTPUT,
+        needs=INPUTS,
+        metavar="TOPIC",
+        multiple=True,
+        help="Look for the id of each input in this topic. Repeat the option for more.",
     ),
-    click.option(
+    option(
         "--output-command",
+        section=Section.OUTPUT,
+        needs=INPUTS,
         metavar="COMMAND",
         multiple=True,
         help="Look for the ids in what this command prints, one line for each record. Repeat the option for more.",
     ),
-    click.option(
+    option(
         "--output-match",
+        section=Section.OUTPUT,
+        needs=_OUTPUTS,
         type=click.Choice(["any", "all"]),
         help="Whether an id must reach any one of the outputs, or all of them. By default, the run measures that without faults.",
     ),
-    click.option(
+    option(
         "--output-count",
+        section=Section.OUTPUT,
+        needs=_OUTPUTS,
         metavar="[TOPIC=]COUNT",
         multiple=True,
         help="The number of records that each input leads to, such as 2 or 1-3, in every output or in one topic. "
         "By default, the run measures it.",
     ),
-    click.option(
+    option(
         "--guarantee",
+        section=Section.OUTPUT,
+        needs=_OUTPUTS,
         type=click.Choice(["at-least-once", "at-most-once", "exactly-once"]),
         default="at-least-once",
         show_default=True,
         help="Whether an input may be missing from the output, and whether it may be repeated there.",
     ),
-    click.option("--ordered", is_flag=True, help="The output must keep the order of each key's inputs."),
+    option("--ordered", section=Section.OUTPUT, needs=_OUTPUTS, is_flag=True, help="The output must keep the order of each key's inputs."),
 )
 
 
@@ -64,8 +72,6 @@ def outputs_of(values: Mapping[str, Any]) -> Outputs | None:
 
     if not values["output_topic"] and not values["output_command"]:
         return None
-    if not all(command.strip() for command in values["output_command"]):
-        raise click.UsageError("--output-command needs a command, but it is empty.")
     if values["input_topic"] in values["output_topic"]:
         raise click.UsageError("the output topic must differ from the input topic.")
     outputs = Outputs(

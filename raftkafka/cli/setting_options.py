@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 import click
 
+from raftkafka.cli.chaos_sections import Section, option
 from raftkafka.cluster.repeated_options import warn
 
 LIKE_KAFKA_HELP = "Use Apache Kafka's timeouts and behaviour in failures. For example, replacing a crashed leader takes about 9 s."
@@ -24,15 +25,16 @@ def _pairs(_context: click.Context, _parameter: click.Parameter, texts: Sequence
     return pairs
 
 
-like_kafka_option = click.option("--like-kafka", is_flag=True, help=LIKE_KAFKA_HELP)
+like_kafka_option = option("--like-kafka", section=Section.OWN_CLUSTER, is_flag=True, help=LIKE_KAFKA_HELP)
 racks_option = click.option(
     "--racks",
     metavar="A,B,...",
     help="Put the nodes into these racks in turn. A consumer with client.rack then fetches from a replica in its rack.",
 )
-set_option = click.option(
+set_option = option(
     "--set",
     "settings",
+    section=Section.OWN_CLUSTER,
     metavar="KEY=VALUE",
     multiple=True,
     callback=_pairs,

@@ -14,7 +14,7 @@ import pytest
 
 from jepsen_like.application.processes import free_ports
 from jepsen_like.application.processes.placeholders import expand, near_misses
-from jepsen_like.chaos.run import ChaosError
+from jepsen_like.chaos.options import ChaosError
 from raftkafka.cluster.ports import FIRST_PORTS, node_ports
 from tests.application.launching import launched
 

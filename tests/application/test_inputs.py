@@ -18,7 +18,7 @@ from jepsen_like.application.inputs.settings import Header, Input, InputRecord, 
 from jepsen_like.application.inputs.templates import TemplateChecker, make_records
 from jepsen_like.application.outputs.settings import Guarantee
 from jepsen_like.application.settings import Application
-from jepsen_like.chaos.run import Options
+from jepsen_like.chaos.options import Options
 from raftkafka.cli.application_options import application_of
 from raftkafka.cli.commands import commands
 

@@ -13,9 +13,10 @@ from click.testing import CliRunner
 
 from jepsen_like.chaos.busy_loops import busy_loops
 from jepsen_like.chaos.clients.worker import WorkloadSettings
+from jepsen_like.chaos.options import Options
 from jepsen_like.chaos.reporting.node_events import event_counts, late_fencings, node_events
 from jepsen_like.chaos.reporting.verdicts import Finding, Report, Status, verdicts_of
-from jepsen_like.chaos.run import Options, run_chaos
+from jepsen_like.chaos.run import run_chaos
 from jepsen_like.checker import check
 from raftkafka.cli.chaos_commands import chaos
 from raftkafka.cluster.faults.plans import faults_named, random_plan

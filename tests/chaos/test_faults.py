@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from jepsen_like.chaos.run import InvalidOptions, Options, run_chaos
+from jepsen_like.chaos.options import InvalidOptions, Options
+from jepsen_like.chaos.run import run_chaos
 from raftkafka.cli.commands import commands
 from raftkafka.cluster.faults.active_fault import ACTIONS
 from raftkafka.cluster.faults.plans import DEFAULT_FAULTS, MAX_STEPS, faults_named, parse_plan, random_plan, scenario_plan

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from jepsen_like.chaos.run import ChaosError, Options
+from jepsen_like.chaos.options import ChaosError, Options
 from raftkafka.cli.commands import commands
 from raftkafka.cluster.faults.plans import parse_whole_plan, plan_for_running_cluster
 from raftkafka.cluster.layout import NodeLayout

@@ -35,7 +35,8 @@ from confluent_kafka import (
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from jepsen_like.application import thresholds
-from jepsen_like.chaos.run import ChaosError, start_nodes
+from jepsen_like.chaos.options import ChaosError
+from jepsen_like.chaos.steps import start_nodes
 from jepsen_like.chaos.systems import SYSTEMS, make_cluster
 from raftkafka.cluster.apache_kafka import KafkaUnavailable
 from raftkafka.cluster.faults.injector import Injector, require_supported

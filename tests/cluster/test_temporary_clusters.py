@@ -9,7 +9,8 @@ import attrs
 import psutil
 import pytest
 
-from jepsen_like.chaos.run import ChaosError, start_nodes
+from jepsen_like.chaos.options import ChaosError
+from jepsen_like.chaos.steps import start_nodes
 from jepsen_like.chaos.systems import make_cluster
 from raftkafka.cluster import processes, systems
 from raftkafka.cluster.bench import measures

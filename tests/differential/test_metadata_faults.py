@@ -7,7 +7,7 @@ from contextlib import closing
 
 import pytest
 
-from jepsen_like.chaos.run import start_nodes
+from jepsen_like.chaos.steps import start_nodes
 from jepsen_like.chaos.systems import make_cluster
 from raftkafka.base.errors import ErrorCode
 from raftkafka.cluster.faults.injector import Injector

@@ -12,7 +12,6 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from raftkafka.cli import application_options
 from raftkafka.cli.chaos_commands import chaos
 from raftkafka.cli.commands import commands
 from raftkafka.cli.help_sections import SectionedGroup
@@ -71,16 +70,16 @@ def test_long_summary_is_wrapped_and_unassigned_command_is_listed() -> None:
 def test_every_chaos_option_is_listed_once_under_its_mode() -> None:
     sections = re.findall(r"(?m)^(\S.*):\n((?:  .*\n)+)", help_of(commands, "chaos"))
     options = {heading: re.findall(r"(?m)^  (?:-\w, )?(--[\w-]+)", body) for heading, body in sections}
-    assert options.pop("Other options") == ["--help"], "add the new option to raftkafka/cli/chaos_sections.py"
+    assert options.pop("Other options") == ["--help"], "declare the new option with raftkafka.cli.chaos_sections.option"
     assert sorted(name for names in options.values() for name in names) == sorted(option.opts[0] for option in chaos.params)
 
 
 def test_headings_of_chaos_say_which_options_need_or_exclude_run() -> None:
     for heading, options in chaos.option_sections().items():
         for option in options:
-            needs_run = option.name == "application" or option.name in application_options._NEEDS
+            needs_run = option.name == "application" or bool(option.needs)
             assert heading.startswith("Your application") == needs_run, option.opts
-            assert "without --run" in heading or option.name not in application_options._FOR_BUILT_IN_CLIENTS, option.opts
+            assert set(option.needs) <= {other.opts[0] for other in chaos.params}, option.opts
 
 
 def test_cluster_help_lists_the_commands_of_kafka_cluster(capsys: pytest.CaptureFixture[str]) -> None:

@@ -15,7 +15,7 @@ import attrs
 from jepsen_like.application.observations import FaultSpan
 from jepsen_like.application.running.watch import Watch
 from jepsen_like.chaos.nemesis import Nemesis, save_plan
-from jepsen_like.chaos.run import ChaosError
+from jepsen_like.chaos.options import ChaosError
 from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.printable import printable
 from raftkafka.cluster.faults.active_fault import ActiveFault, FaultRecord

@@ -30,7 +30,7 @@ from jepsen_like.application.running.flow import Flow
 from jepsen_like.application.running.watch import ApplicationEnded, Watch
 from jepsen_like.application.settings import Application
 from jepsen_like.application.verdict import Ending
-from jepsen_like.chaos.run import Options
+from jepsen_like.chaos.options import Options
 from raftkafka.cluster.faults.command import failover_s
 from raftkafka.cluster.node_files import settings_of
 from raftkafka.cluster.nodes import Nodes

@@ -10,7 +10,7 @@ import random
 import threading
 from collections.abc import Hashable
 
-from jepsen_like.chaos.run import ChaosError
+from jepsen_like.chaos.options import ChaosError
 from raftkafka.cluster.ports import Reservation
 
 PORTS = range(32_100, 32_430)

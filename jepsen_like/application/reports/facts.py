@@ -7,7 +7,7 @@ from jepsen_like.application.measuring.measurements import Measurements
 from jepsen_like.application.observations import End, Observations
 from jepsen_like.application.settings import Application
 from jepsen_like.application.verdict import Ending
-from jepsen_like.chaos.run import Options
+from jepsen_like.chaos.options import Options
 
 
 def facts_of(application: Application, options: Options, seen: Observations, ending: Ending) -> dict[str, str]:

@@ -49,19 +49,10 @@ from jepsen_like.application.running.watch import ApplicationEnded, Watch
 from jepsen_like.application.settings import Application
 from jepsen_like.application.thresholds import SETTLE_S
 from jepsen_like.application.verdict import Criteria, Ending
+from jepsen_like.chaos.options import ChaosError, InvalidOptions, Options, checked_plan
 from jepsen_like.chaos.reaper import Reaper
 from jepsen_like.chaos.reporting.progress import ProgressLine
-from jepsen_like.chaos.run import (
-    HEALTHY_TIMEOUT_S,
-    ChaosError,
-    InvalidOptions,
-    Options,
-    checked_plan,
-    interrupts,
-    keep_logs,
-    report_directory,
-    start_nodes,
-)
+from jepsen_like.chaos.steps import HEALTHY_TIMEOUT_S, interrupts, keep_logs, report_directory, start_nodes
 from jepsen_like.chaos.systems import version_of
 from raftkafka.base.printable import printable
 from raftkafka.cluster.advertising import ALL_INTERFACES

@@ -42,7 +42,7 @@ from raftkafka.cluster.layout import (
 from raftkafka.cluster.lock import cluster_lock
 from raftkafka.cluster.node_files import http_address, server_properties, write_node_files
 from raftkafka.cluster.nodes import Nodes
-from raftkafka.cluster.ports import Reservation, free_range, listen
+from raftkafka.cluster.ports import Reservation, free_range, listen, may_choose
 from raftkafka.cluster.process_table import command_line_of, end_process
 from raftkafka.cluster.processes import ProcessState, process_state, running_pid, start_process
 from raftkafka.cluster.registry import remember
@@ -70,7 +70,7 @@ def layout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ClusterLayout:
 def running(layout: ClusterLayout, monkeypatch: pytest.MonkeyPatch) -> Iterator[ClusterLayout]:
     """A cluster of three running fake brokers."""
     command = [sys.executable, str(Path(__file__).with_name("fake_broker.py")), "raftkafka.cli.main", "broker"]
-    monkeypatch.setattr(processes, "broker_command", lambda node: [*command, str(node.properties_path)])
+    monkeypatch.setattr(processes, "broker_command", lambda node, _overrides: [*command, str(node.properties_path)])
     try:
         for node in layout.nodes:
             write_node_files(layout, node)
@@ -481,7 +481,7 @@ def test_existing_cluster_keeps_its_size(layout: ClusterLayout) -> None:
 @pytest.mark.slow
 def test_startup_failure_shows_the_log_tail(layout: ClusterLayout, monkeypatch: pytest.MonkeyPatch) -> None:
     failing = [sys.executable, "-c", "raise SystemExit('the disk is on fire')"]
-    monkeypatch.setattr(processes, "broker_command", lambda node: [*failing, str(node.properties_path)])
+    monkeypatch.setattr(processes, "broker_command", lambda node, _overrides: [*failing, str(node.properties_path)])
     with pytest.raises(ClusterError, match=r"(?s)exited during startup.*the disk is on fire"):
         commands.up(name="dev", node_count=None, first_port=None)
 
@@ -528,7 +528,7 @@ def test_command_waits_for_the_lock_but_fault_injection_does_not(running: Cluste
 def test_port_stays_reserved_from_the_check_until_the_node_exits(layout: ClusterLayout, monkeypatch: pytest.MonkeyPatch) -> None:
     node = layout.nodes[0]
     never_binds = [sys.executable, "-c", "import signal; signal.pause()", str(node.properties_path)]
-    monkeypatch.setattr(processes, "broker_command", lambda _: never_binds)
+    monkeypatch.setattr(processes, "broker_command", lambda *_: never_binds)
     write_node_files(layout, node)
     pid = start_process(node)
     try:
@@ -744,7 +744,7 @@ def test_every_cluster_of_a_user_is_listed(
 @pytest.mark.linux("macOS has one loopback address")
 def test_advertised_cluster_has_an_external_listener_beside_the_local_one(layout: ClusterLayout) -> None:
     node = extra_ports(attrs.evolve(layout, advertised_host="127.0.0.2")).nodes[0]
-    usual = next(port for port in range(node.port + 20_000, 1 << 16) if port not in ephemeral_ports())
+    usual = next(port for port in range(node.port + 20_000, 1 << 16) if port not in ephemeral_ports() and may_choose(port))
     assert node.advertised == f"127.0.0.2:{usual}"
     write_node_files(layout, node)
     command = processes.broker_command(node)

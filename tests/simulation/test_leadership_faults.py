@@ -11,7 +11,7 @@ from raftkafka.base.ids import NodeId
 from raftkafka.cluster.faults.plans import parse_plan
 from raftkafka.controller.balancing.replica_plan import PlacedPartition
 from raftkafka.coordinator.partitions import partition_for
-from raftkafka.faults.kinds import KINDS
+from raftkafka.faults.kinds import KINDS, Runtime
 from raftkafka.protocol.messages.list_partition_reassignments import OngoingPartitionReassignment
 from raftkafka.simulation.cluster_queries import newest_image, partitions_of
 from raftkafka.simulation.events import US_PER_SECOND, Task
@@ -30,7 +30,7 @@ pytestmark = pytest.mark.essential
 
 NODES = ("n1", "n2", "n3")
 QUIET = Profile(duration_ms=1_500, core_share=0.0, workload=WorkloadSettings(batches_per_second=10))
-LEADER_MOVES = tuple(name for name, kind in KINDS.items() if kind.moves_leaders)
+LEADER_MOVES = tuple(name for name, kind in KINDS.items() if kind.moves_leaders and kind.only in (None, Runtime.SIMULATOR))
 RANDOM = FaultSettings(kinds=LEADER_MOVES, kind_share=1.0, mean_interval_ms=300, max_fault_ms=1_500)
 
 

@@ -102,7 +102,7 @@ class Bug:
     warning: str | None = None
     """The warning that shows this bug, if it only makes the service exit during an outage."""
     remaining_bug: str | None = None
-    """Another bug of both versions. The fixed version may then fail, but not with `finding`."""
+    """Another bug of both versions. The fixed version may then fail, but not with `finding` if there is one."""
 
     @property
     def buggy(self) -> Client:
@@ -127,7 +127,14 @@ BUGS = {
         # The follower from which the consumer fetches restarts.
         Bug("sarama-2090", "sarama", "1.30.1", "1.31.0", "rack", finding="stopped-working", remaining_bug="sarama-2129"),
         # A coordinator dies, and a transactional client keeps connecting to its cached address.
-        Bug("franz-go-239", "franz-go", "1.10.0", "1.21.3", "transactional"),
+        Bug(
+            "franz-go-239",
+            "franz-go",
+            "1.10.0",
+            "1.21.3",
+            "transactional",
+            remaining_bug="the end of a transaction can fail while the brokers still name a dead coordinator, on Apache Kafka too",
+        ),
         # A record without a key fails at once if no partition of its topic has a leader.
         Bug("franz-go-1327", "franz-go", "1.21.2", "1.21.3", "keyless", warning="exited-in-outage"),
         # The leader changes again while the consumer retries the validation of an offset.

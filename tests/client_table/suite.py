@@ -115,7 +115,7 @@ def _problem(case: Case, outcomes: Sequence[Outcome]) -> str | None:
         return None if any(case.shows_bug(each.run) or case.warns_of_bug(each.run) for each in outcomes) else "the bug was not found"
     wrong = [outcome.run for outcome in outcomes if outcome.run.result != "passed" and not outcome.is_confirmed]
     if case.bug and case.bug.remaining_bug:
-        wrong = [run for run in wrong if run.result != "failed" or case.shows_bug(run)]
+        wrong = [run for run in wrong if run.result != "failed" or (case.bug.finding is not None and case.shows_bug(run))]
     return ", ".join(f"{run.result} with seed {run.seed}" for run in wrong) or None
 
 

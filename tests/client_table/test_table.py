@@ -54,7 +54,6 @@ def test_every_library_has_a_service_with_its_modes() -> None:
 def test_every_bug_names_a_mode_of_its_library() -> None:
     for bug in (*BUGS.values(), *FURTHER_BUGS.values()):
         assert bug.mode in LIBRARIES[bug.library].modes
-        assert bug.remaining_bug is None or bug.finding is not None
 
 
 def test_names_select_bugs_current_versions_and_other_versions() -> None:

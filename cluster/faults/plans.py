@@ -12,6 +12,7 @@ import attrs
 
 from raftkafka.cluster.faults.plan_settings import PlanSettings, plan_settings, require_settings
 from raftkafka.cluster.faults.scenarios import SCENARIOS
+from raftkafka.cluster.faults.trial_lines import KEYWORD, TrialLine, parse_trial_line
 from raftkafka.cluster.layout import NodeLayout
 from raftkafka.faults.kinds import KINDS, InvalidFault, Runtime, suggestion
 from raftkafka.faults.parser import POSSIBLE_NODE_IDS, Fault, parse_fault
@@ -39,6 +40,8 @@ class Step:
     seed: int = 0
     lane: int | None = None
     """The steps of one lane never overlap: a step that recovers late postpones the later ones. A step without a lane starts on time."""
+    trial: TrialLine | None = None
+    """The trial from whose start `at_s` counts instead, if the plan has trials."""
 
     @property
     def notices(self) -> tuple[str, ...]:
@@ -63,15 +66,16 @@ def parse_whole_plan(
     text: str, *, seed: int = 0, lane: int | None = None, runtime: Runtime = Runtime.REAL, node_ids: Collection[int] = POSSIBLE_NODE_IDS
 ) -> Plan:
     """Parses a user's plan for a cluster with these nodes. Raises `InvalidFault` with the line number."""
-    lines = parse_plan_lines(text, lambda line: _parse_step(line, runtime, node_ids), checks_values=False)
+    lines = parse_plan_lines(text, lambda line: _parse_line(line, runtime, node_ids), checks_values=False)
     settings = plan_settings(lines.keyword_lines)
-    if not lines.faults:
+    faults = _with_trials(lines.faults)
+    if not faults:
         raise InvalidFault("the plan contains no fault.")
-    if len(lines.faults) > MAX_STEPS:
+    if len(faults) > MAX_STEPS:
         raise InvalidFault(f"a plan may have at most {MAX_STEPS} faults.")
     rng = Random(f"plan {seed}")
-    seeded = [attrs.evolve(step, seed=rng.randrange(1 << 32), lane=lane) for step in lines.faults]
-    steps = tuple(sorted(seeded, key=lambda step: step.at_s))
+    seeded = [attrs.evolve(step, seed=rng.randrange(1 << 32), lane=lane) for step in faults]
+    steps = tuple(sorted(seeded, key=lambda step: (step.trial.number if step.trial else 0, step.at_s)))
     return Plan(steps=steps, settings=settings, notices=(*settings.notices, *lines.notices))
 
 
@@ -87,7 +91,29 @@ def parse_plan(text: str, *, seed: int = 0, lane: int | None = None, runtime: Ru
     return parse_whole_plan(text, seed=seed, lane=lane, runtime=runtime).steps
 
 
-def _parse_step(line: str, runtime: Runtime, node_ids: Collection[int]) -> Step:
+def _with_trials(lines: Sequence[Step | TrialLine]) -> list[Step]:
+    """Returns the faults, each with the trial line before it. Raises `InvalidFault`."""
+    steps: list[Step] = []
+    trial = None
+    for number, line in enumerate(lines):
+        if isinstance(line, Step):
+            if trial is not None and trial.hold.startswith("until-"):
+                is_second = bool(steps) and steps[-1].trial == trial
+                if is_second or KINDS[line.fault.kind].only is Runtime.APPLICATION:
+                    raise InvalidFault(f"{str(trial)!r} needs only one fault, of a broker, so it cannot have {str(line.fault)!r}.")
+            steps.append(attrs.evolve(line, trial=trial))
+        elif steps and trial is None:
+            raise InvalidFault(f"in a plan with trials, a {KEYWORD!r} line must come before the first fault.")
+        else:
+            trial = attrs.evolve(line, number=number)
+    return steps
+
+
+def _parse_line(line: str, runtime: Runtime, node_ids: Collection[int]) -> Step | TrialLine:
+    if line.split()[0] == KEYWORD:
+        if runtime is not Runtime.APPLICATION:
+            raise InvalidFault("a trial waits for an application, so it works only with `raftkafka chaos --run`.")
+        return parse_trial_line(line)
     at_ms, duration_ms, text = split_fault_line(line)
     if not (0 <= at_ms <= MAX_TIME_MS and 0 <= duration_ms <= MAX_TIME_MS):
         raise InvalidFault(f"the start and the duration must be between 0 and {MAX_TIME_MS} ms.")

@@ -94,7 +94,11 @@ class PlanRunner:
 
     def _wait_until(self, at_s: float) -> bool:
         """Waits until this time of the plan. Returns false if the plan was stopped first."""
-        return not self._stop.wait(max(0.0, at_s - self._elapsed_s()))
+        # The caller may hold the plan's clock, so one wait does not always suffice.
+        while (left_s := at_s - self._elapsed_s()) > 0:
+            if self._stop.wait(left_s):
+                return False
+        return not self._stop.is_set()
 
     def _spawn(self, work: Callable[..., None], *arguments: object) -> None:
         def guarded() -> None:

@@ -78,10 +78,13 @@ class Nemesis(threading.Thread):
     def run(self) -> None:
         self.execute(self._plan)
 
-    def execute(self, plan: Sequence[Step]) -> None:
-        """Injects the faults until the plan is complete or the run ends. A caller with several plans calls this instead of `start`."""
+    def execute(self, plan: Sequence[Step], elapsed_s: Callable[[], float] | None = None) -> None:
+        """Injects the faults until the plan is complete or the run ends. A caller with several plans calls this instead of `start`.
+
+        `elapsed_s` is the plan's clock, if that is not the one of the history.
+        """
         try:
-            PlanRunner(self._injector, self, stop=self._stop_event, elapsed_s=self._recording.elapsed_s).run(plan)
+            PlanRunner(self._injector, self, stop=self._stop_event, elapsed_s=elapsed_s or self._recording.elapsed_s).run(plan)
         except BaseException as error:
             self.error = error
 

@@ -43,6 +43,8 @@ class EntryKind(enum.IntEnum):
     """The capture ends although the broker continues. The payload is the reason, as text."""
     OPENED = 10
     """A connection has sent its first request. The payload is the name of its listener."""
+    REJECTED = 11
+    """The broker has closed a connection because of what it received: [listener, reason]."""
 
 
 class Entry(NamedTuple):

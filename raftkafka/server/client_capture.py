@@ -28,7 +28,7 @@ from raftkafka.base.errors import ApiError, DecodeError, DiskError
 from raftkafka.base.ids import INTERNAL_TOPICS, PartitionKey
 from raftkafka.broker.effects import CloseConnection, Flush, NodeEffect
 from raftkafka.broker.network.connection import Connection
-from raftkafka.broker.node import BrokerNode
+from raftkafka.broker.node import OPENING_LOGS, BrokerNode
 from raftkafka.broker.node_port import NodePort
 from raftkafka.protocol.api_keys import FETCH_KEY, PRODUCE_KEY, ApiKey
 from raftkafka.protocol.framing import RequestHeader, frames_of, read_message, read_request_body, read_request_header, read_response_header
@@ -121,7 +121,10 @@ class ClientCapture:
         self._add(EntryKind.REQUEST, frame, client)
 
     def closed(self, connection: Connection) -> None:
-        """Records the end of a connection."""
+        """Records the end of a connection, and the reason if the broker has closed it because of a request."""
+        stream = connection.handle
+        if isinstance(stream, FrameStream) and stream.hostile and stream.close_reason != OPENING_LOGS:
+            self._add(EntryKind.REJECTED, msgpack.packb([connection.listener, stream.close_reason]))
         client = self._clients.pop(connection, None)
         if client is not None:
             self._add(EntryKind.CLOSED, b"", client)

@@ -10,7 +10,8 @@ Read in this order:
   `activity` tells from it when the application worked, and `pipeline` adds where each id is.
   `open_transactions` tells for how long an ended process may have blocked the application.
 - `checks`: pure functions that state facts. `analysis` combines their results into the `verdict`.
-- `diagnosis`: guesses at causes, and never changes the verdict. `coverage` and `client_sections` word the rest of the result.
+- `diagnosis`: guesses at causes, and never changes the verdict. `coverage`, `client_sections` and `chart_data` have the rest of the result.
+- `short_plans` picks the faults after which an error began, and `shrinking` tests by experiment which of them it needs.
 - `findings` and `kinds`: what a check reports, and its advice. `libraries` words it for each client library and framework.
-- `reports`: text, HTML, JSON and JUnit XML.
+- `reports`: the summary, text, HTML, JSON and JUnit XML.
 """

@@ -5,19 +5,30 @@ A run fails if it has a finding that the criteria do not allow. Otherwise it pas
 
 from __future__ import annotations
 
+import math
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 
 import attrs
 
 from jepsen_like.application import kinds
+from jepsen_like.application.chart_data import marks_of, used_leaderships
 from jepsen_like.application.checks import progress, retries, transactions
 from jepsen_like.application.checks.client_bugs import with_remedies_for_hangs
+from jepsen_like.application.checks.connections import check_connections
 from jepsen_like.application.checks.consumers import check_consumers
 from jepsen_like.application.checks.end_to_end import Comparison, compare, has_keys
 from jepsen_like.application.checks.evidence import evidence_of
 from jepsen_like.application.checks.lifecycle import check_processes
-from jepsen_like.application.checks.losses import FinalState, dropped_without_faults, find_losses, has_finished, without_answered_by_output
+from jepsen_like.application.checks.losses import (
+    FinalState,
+    backlog_of,
+    dropped_without_faults,
+    find_losses,
+    has_finished,
+    suspected_losses,
+    without_answered_by_output,
+)
 from jepsen_like.application.checks.members import check_members
 from jepsen_like.application.checks.producers import check_producers, check_replicas
 from jepsen_like.application.checks.recoveries import check_recoveries, longest_recoveries_s
@@ -28,7 +39,7 @@ from jepsen_like.application.client_sections import client_sections
 from jepsen_like.application.coverage import tested_texts, untested_texts
 from jepsen_like.application.diagnosis.causes import Diagnosis
 from jepsen_like.application.diagnosis.setup_advice import no_output_advice, with_advice
-from jepsen_like.application.findings import Finding, Incident, counted, fault_during, findings_of
+from jepsen_like.application.findings import Finding, Incident, counted, fault_before, findings_of
 from jepsen_like.application.logs import Logs
 from jepsen_like.application.measuring.setup_problems import Symptom
 from jepsen_like.application.observations import Observations
@@ -43,11 +54,25 @@ def analyze(seen: Observations, ending: Ending, criteria: Criteria) -> Verdict:
     return _Analysis(seen, ending, criteria).verdict()
 
 
+@attrs.frozen(kw_only=True)
+class Suspected:
+    """The errors that a run in progress seems to have, and the inputs that seem lost."""
+
+    findings: Sequence[Finding] = ()
+    lost_ids: Collection[str] = ()
+
+
+def suspect(seen: Observations, ending: Ending, criteria: Criteria) -> Suspected:
+    """Applies the checks to a run that continues. `seen.healed_s` is the end of the latest fault, or infinite while one is active."""
+    return _Analysis(seen, ending, criteria, is_in_progress=True).suspected()
+
+
 class _Analysis:
     """Each `_check` method adds to the incidents, which become findings, or to the doubts."""
 
-    def __init__(self, seen: Observations, ending: Ending, criteria: Criteria) -> None:
+    def __init__(self, seen: Observations, ending: Ending, criteria: Criteria, *, is_in_progress: bool = False) -> None:
         self._seen = seen
+        self._is_in_progress = is_in_progress
         self._ending = ending
         self._criteria = criteria
         self._logs = Logs(seen)
@@ -81,10 +106,13 @@ class _Analysis:
         self._check_requests()
         self._doubts += ending.unmet
 
-        setup_problem = ending.setup_problem and with_advice(ending.setup_problem, seen, self._logs, self._traces)
+        setup_problem = ending.setup_problem
         if setup_problem is not None:
-            self._doubts.insert(0, f"{setup_problem.text} {setup_problem.advice}".strip())
+            setup_problem = with_advice(setup_problem, seen, self._logs, self._traces, input_topic=self._criteria.input_topic)
+            self._doubts.insert(0, setup_problem.summary)
         findings = self._findings()
+        if ending.has_failed_fast and not any(map(self._criteria.fails, findings)):
+            self._doubts.insert(0, "--fail-fast ended the faults, but the final check did not confirm the suspicion. Run all faults.")
         clients = client_sections(seen, findings, stalls, producers.notes)
         result = self._result(findings)
         if result is Result.UNKNOWN:
@@ -112,7 +140,28 @@ class _Analysis:
             measured=seen.measured,
             setup_problem=setup_problem,
             recoveries_s=longest_recoveries_s(seen, ending.recoveries),
+            leaderships=used_leaderships(seen),
+            marks=marks_of(self._incidents, self._traces, self._comparison),
         )
+
+    def suspected(self) -> Suspected:
+        seen = self._seen
+        traces = self._traces
+        lost_ids = []
+        if traces is not None and self._comparison is not None:
+            diagnosis = Diagnosis(seen, self._logs, traces)
+            if traces.pipeline.outputs.guarantee.forbids_loss:
+                lost_ids = suspected_losses(seen, self._logs, traces, self._comparison)
+                self._incidents += diagnosis.losses(lost_ids)
+            self._check_repeats_and_order(traces, self._comparison, diagnosis)
+        self._incidents += check_processes(seen)
+        self._check_progress()
+        self._incidents += check_producers(seen, self._logs).incidents
+        self._incidents += check_recoveries(seen, self._ending.recoveries)
+        self._check_requests()
+        errors = [finding for finding in self._findings() if self._criteria.fails(finding)]
+        has_losses = any(finding.kind.name == kinds.NEVER_FETCHED.name for finding in errors)
+        return Suspected(findings=errors, lost_ids=lost_ids if has_losses else ())
 
     def _result(self, findings: Sequence[Finding]) -> Result:
         if any(self._criteria.fails(finding) for finding in findings):
@@ -123,7 +172,7 @@ class _Analysis:
         findings = []
         for finding in findings_of(with_remedies_for_hangs(self._seen, self._incidents)):
             client_id = None if finding.client is None else self._seen.identity(finding.client).client_id
-            allowed_by = self._criteria.allowance(finding.kind.name, client_id)
+            allowed_by = self._criteria.allowance(finding.kind, client_id)
             if not allowed_by and self._has_removed_duplicates(finding):
                 allowed_by = "the output, which shows that the application removes these duplicates"
             findings.append(attrs.evolve(finding, allowed_by=allowed_by))
@@ -140,12 +189,15 @@ class _Analysis:
     def _final_state(self) -> FinalState:
         seen = self._seen
         is_cut_short = bool(seen.gaps or self._ending.doubts or self._ending.setup_problem)
-        backlogs = [] if is_cut_short else progress.backlogs(seen, self._logs)
+        is_fault_active = self._is_in_progress and seen.healed_s == math.inf
+        backlogs = [] if is_cut_short or is_fault_active else progress.backlogs(seen, self._logs)
         if self._is_output_complete or self._ending.is_verified:
             backlogs = without_answered_by_output(seen, backlogs)
         stuck = [backlog for backlog in backlogs if not backlog.is_guess and progress.is_stuck(seen, backlog, seen.end_s)]
         slow = [backlog for backlog in backlogs if backlog not in stuck]
-        return FinalState(is_cut_short=is_cut_short, stuck=stuck, slow=slow, lags=progress.group_lags(seen, self._logs))
+        return FinalState(
+            is_cut_short=is_cut_short or self._is_in_progress, stuck=stuck, slow=slow, lags=progress.group_lags(seen, self._logs)
+        )
 
     # --- the outputs
 
@@ -162,9 +214,12 @@ class _Analysis:
         if self._ending.setup_problem is not None:
             self._check_sample(self._ending.setup_problem.symptom, traces, comparison, diagnosis)
             return
-        outputs = traces.pipeline.outputs
         self._check_losses(traces, comparison, diagnosis)
         self._doubts += sample_doubts(self._seen, traces)
+        self._check_repeats_and_order(traces, comparison, diagnosis)
+
+    def _check_repeats_and_order(self, traces: Traces, comparison: Comparison, diagnosis: Diagnosis) -> None:
+        outputs = traces.pipeline.outputs
         # With a late output, every id looks repeated. The doubt about that output then stands in for the findings.
         if outputs.guarantee.forbids_repeats and not late_outputs(traces):
             self._incidents += diagnosis.repeats(comparison.repeated)
@@ -189,12 +244,14 @@ class _Analysis:
         if losses.doubt is not None:
             self._doubts.append(losses.doubt)
         if traces.pipeline.outputs.guarantee.forbids_loss:
-            self._incidents += diagnosis.losses(losses.lost)
+            backlog = backlog_of(self._logs, traces, comparison)
+            self._incidents += diagnosis.losses([record_id for record_id in losses.lost if record_id not in backlog])
+            self._incidents += diagnosis.backlog([record_id for record_id in losses.lost if record_id in backlog])
             return
         # An application may lose inputs under this guarantee, but it must not stop working.
         after_faults = [record_id for record_id in comparison.required if traces.fed[record_id].sent_s > seen.healed_s]
         if after_faults and set(after_faults) <= set(losses.lost):
-            self._incidents += diagnosis.stopped_output(after_faults[0])
+            self._incidents += diagnosis.stopped_output(after_faults[0], losses.lost)
 
     def _check_verify(self) -> None:
         failure = self._ending.verify_failure
@@ -214,7 +271,7 @@ class _Analysis:
     def _check_progress(self) -> None:
         seen = self._seen
         for backlog in self._state.stuck:
-            fault = fault_during(seen.faults, backlog.since_s, backlog.since_s + 1)
+            fault = fault_before(seen.faults, backlog.since_s, backlog.since_s + 1)
             self._incidents.append(Incident(kind=kinds.STOPPED_WORKING, client=backlog.client, fault=fault, example=backlog.text))
         for backlog in self._state.slow:
             has_resumed = backlog.is_lag and backlog.since_s >= seen.healed_s
@@ -256,6 +313,7 @@ class _Analysis:
         self._incidents += transactions.check_aborted_reads(seen, logs)
         self._incidents += check_consumers(seen)
         self._incidents += check_storms(seen)
+        self._incidents += check_connections(seen)
 
 
 def _counts_of(findings: Sequence[Finding]) -> str:

@@ -15,6 +15,8 @@ from jepsen_like.application.observations import Broker, Observations
 from raftkafka.base.capture_file import SUFFIX, Entry, read_entries, size_of
 from raftkafka.base.disk import Buffer
 
+MAX_OTHER_BYTES = 64 << 20
+
 
 def read_captures(directory: Path, instances: Mapping[str, int] | None = None, *, until_s: float = math.inf) -> Observations:
     """Reads all capture files in a directory. They are mapped, and not copied. `CaptureReader` explains the arguments."""
@@ -39,7 +41,8 @@ def decode_captures(
 class LiveCaptures:
     """Follows the capture files during a run. Any thread may use it.
 
-    To save memory, it keeps only the records in which the run looks for ids: the input, and those of `kept_topics`.
+    To save memory, it keeps only the records in which the run looks for ids: the input, and those of `kept_topics`. It also keeps the first
+    `MAX_OTHER_BYTES` of other records, so that a duplicate among them can be reported at once.
     """
 
     def __init__(self, directory: Path, instances: Mapping[str, int], *, kept_topics: Collection[str]) -> None:
@@ -48,6 +51,7 @@ class LiveCaptures:
         self._kept_topics = kept_topics
         self._reader = CaptureReader(instances)
         self._read_bytes: dict[Broker, int] = {}
+        self._other_bytes = 0
         self._lock = threading.RLock()
 
     @contextlib.contextmanager
@@ -63,7 +67,9 @@ class LiveCaptures:
                 self._reader.read(broker, entry)
             # A batch is a view into the piece of its file, which a copy lets go.
             for send in seen.sends[known_send_count:]:
-                send.batch = bytes(send.batch) if send.partition.topic in self._kept_topics else b""
+                is_searched = send.partition.topic in self._kept_topics
+                self._other_bytes += 0 if is_searched else len(send.batch)
+                send.batch = bytes(send.batch) if is_searched or self._other_bytes <= MAX_OTHER_BYTES else b""
             for send in seen.inputs[known_input_count:]:
                 send.batch = bytes(send.batch)
             yield self._reader.observations()

@@ -88,7 +88,7 @@ def _missed_faults(seen: Observations, tested: _Tested) -> Iterator[str]:
     reached = {fault.aim for fault in seen.faults if not fault.missed}
     for moment in dict.fromkeys(fault.missed for fault in seen.faults):
         if moment and moment not in reached:
-            yield f"A fault of an instance {moment}, because that moment did not come in time."
+            yield f"A fault of an instance {moment}, because that moment did not come."
     if seen.commits and not any(_was_stopped_with_uncommitted_records(seen, process) for process in seen.processes):
         yield "A graceful shutdown with uncommitted records, because no instance had fetched between its last commit and SIGTERM."
     idle_faults = [fault for fault, clients in tested.items() if not clients]

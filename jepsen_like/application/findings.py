@@ -30,11 +30,16 @@ class Incident:
     example: str
     count: int = 1
     timeline: Timeline = ()
+    sent_s: float | None = None
+    """When the records that it concerns were sent."""
 
 
 @attrs.frozen(kw_only=True)
 class Finding:
-    """All incidents of one kind and client. `faults` holds the count for each fault, and None stands for no fault."""
+    """All incidents of one kind and client.
+
+    `faults` holds the count for each fault after which incidents began, and None stands for no fault. The example belongs to the first.
+    """
 
     kind: Kind
     client: str | None
@@ -78,6 +83,12 @@ def fault_during(faults: Sequence[FaultSpan], begin_s: float, end_s: float) -> F
     """Returns the fault that explains a period: the latest one that was active at its start, or else the first one that began within it."""
     candidates = _candidates(faults, begin_s, end_s)
     return candidates[0] if candidates else None
+
+
+def fault_before(faults: Sequence[FaultSpan], begin_s: float, end_s: float | None = None) -> FaultSpan | None:
+    """Returns the fault after which something began. It is None only for a moment or a period before the first fault."""
+    latest = next((fault for fault in reversed(faults) if fault.at_s <= begin_s), None)
+    return fault_during(faults, begin_s, begin_s if end_s is None else end_s) or latest
 
 
 def cause_of_leader_change(faults: Sequence[FaultSpan], at_s: float, *, old_leader: int) -> FaultSpan | None:

@@ -6,6 +6,9 @@ import enum
 
 import attrs
 
+BACKLOG_TITLE = "input-backlog"
+_BEFORE_THE_FIRST_FAULT = "none is needed, because this happened before the first fault"
+
 
 class Severity(enum.Enum):
     """An error means that records were lost, duplicated or skipped, or that the application failed. A warning is allowed by Kafka."""
@@ -28,8 +31,15 @@ class Kind:
     summary: str
     advice: str
     remedy: str = ""
-    without_fault: str = "none is needed"
+    without_fault: str = "none was active at that time"
     """What a report says in place of the fault."""
+    is_backlog: bool = False
+    """Whether the inputs are still in Kafka, where a restart would find them."""
+
+    @property
+    def title(self) -> str:
+        """The name that people see. Scripts and existing `--allow` options know a backlog by the name of a loss."""
+        return BACKLOG_TITLE if self.is_backlog else self.name
 
 
 # The input and the output
@@ -37,27 +47,48 @@ class Kind:
 
 def _lost(cause: str, summary: str, advice: str, remedy: str) -> Kind:
     return Kind(
-        name="input-lost", cause=cause, unit="input record", summary=f"missing from the output, {summary}", advice=advice, remedy=remedy
+        name="input-lost",
+        cause=cause,
+        unit="input record",
+        summary=f"missing from the output, {summary}",
+        advice=advice,
+        remedy=remedy,
+        without_fault=_BEFORE_THE_FIRST_FAULT,
     )
 
 
 def _repeated(cause: str, summary: str, advice: str, remedy: str = "") -> Kind:
     return Kind(
-        name="input-repeated", cause=cause, unit="input record", summary=f"repeated in the output, {summary}", advice=advice, remedy=remedy
+        name="input-repeated",
+        cause=cause,
+        unit="input record",
+        summary=f"repeated in the output, {summary}",
+        advice=advice,
+        remedy=remedy,
+        without_fault=_BEFORE_THE_FIRST_FAULT,
     )
 
 
 COMMITTED_BEFORE_PROCESSING = _lost(
     "committed-before-processing",
     "committed without any output",
-    "The offset was committed although the record's output had not left the application. Commit only after the output is durable, "
-    "so after a flush if a producer buffers it. If the application drops such records by design, feed only records that it keeps.",
+    "An offset must be committed only after the record's output is durable. That guarantee is missing: the output had not even left "
+    "the application. If the application drops such records by design, feed only records that it keeps.",
     "commit-after-processing",
+)
+SKIPPED_REDELIVERY = _lost(
+    "skipped-redelivery",
+    "skipped when they were delivered again",
+    "One process fetched the record and ended before its output. The next one fetched it again, and committed it without an output. The "
+    "missing guarantee is that a record counts as done only after its output is durable. If the application remembers the ids that it "
+    "has seen, it must store each id together with the output.",
+    "",
 )
 COMMITTED_BEFORE_ACKNOWLEDGEMENT = _lost(
     "committed-before-acknowledgement",
     "committed although the output was not acknowledged",
-    "The application sent the output, but committed the input without an acknowledgement. Wait for it, and check for errors.",
+    "An offset must be committed only after the brokers have acknowledged the record's output. That guarantee is missing: the "
+    "application had sent the output, but it committed the input without an acknowledgement.",
     "flush-before-commit",
 )
 PARTIAL_OUTPUT = _lost(
@@ -96,13 +127,13 @@ OUTPUT_ABORTED = _lost(
 )
 OUTPUT_TRUNCATED = _lost(
     "output-truncated",
-    "because a new leader did not have it",
+    "whose output a new leader truncated",
     "The application relied on a leader that crashed before its followers had the output. Wait for all in-sync replicas.",
     "acks-all",
 )
 OUTPUT_DISCARDED = _lost(
     "sequence-reused",
-    "because the broker took the output for a retry",
+    "whose output a broker took for a retry",
     "The client library gave a new record the sequence number of an earlier one, whose response it had missed. Apache Kafka discards "
     "such a record too. kafkajs does this when a retry goes to another partition, so give every message a key or a partition.",
     "",
@@ -122,7 +153,7 @@ PARKED = _lost(
 NEVER_FETCHED = _lost(
     "never-fetched",
     "never fetched",
-    "The consumer skipped these records or stopped before them. Resume at the committed offset, and use the earliest one if there is none.",
+    "The consumer skipped these records. Resume at the committed offset, and use the earliest one if there is none.",
     "commit-next-offset",
 )
 SKIPPED_AFTER_TRUNCATION = _lost(
@@ -132,11 +163,26 @@ SKIPPED_AFTER_TRUNCATION = _lost(
     "that compares leader epochs (KIP-320), and commit each offset with its epoch.",
     "",
 )
-NEVER_COMMITTED = _lost(
+PASSED_OVER = _lost(
     "never-committed",
-    "fetched but never committed",
-    "The application stopped or got stuck at these records. Retry after errors, and skip or park a record that can never be processed.",
-    "retry-errors",
+    "fetched and passed over",
+    "The application commits no offsets to Kafka, and it has processed later records. The missing guarantee is that its own position "
+    "advances only after a record's output is durable.",
+    "",
+)
+UNFETCHED_BACKLOG = attrs.evolve(
+    NEVER_FETCHED,
+    summary="still in Kafka, neither fetched nor committed",
+    advice="These records are a backlog, and not lost, because a restart would read them. The consumer has stopped before them.",
+    remedy="retry-errors",
+    is_backlog=True,
+)
+UNCOMMITTED_BACKLOG = attrs.evolve(
+    UNFETCHED_BACKLOG,
+    cause="never-committed",
+    summary="still in Kafka, fetched but not committed",
+    advice="These records are a backlog, and not lost, because a restart would read them again. The application has stopped at them. "
+    "It must retry after errors, and skip or park a record that can never be processed.",
 )
 REPROCESSED = _repeated(
     "reprocessed",
@@ -170,10 +216,13 @@ WRITTEN_AFTER_RESTART = _repeated(
     "The application wrote the output, but crashed before it had noted that. An outbox delivers at least once, so let the consumers "
     "remove repeats by the id, and test it with --guarantee at-least-once.",
 )
-INPUT_DUPLICATED = _repeated(
-    "duplicate-input",
-    "because the input had it twice",
-    "Kafka cannot recognize a record that was sent twice deliberately. Store the ids of the processed records together with the output.",
+INPUT_DUPLICATED = attrs.evolve(
+    WRITTEN_AFTER_RESTART,
+    cause="duplicate-input",
+    summary="repeated in the output, and also in the input",
+    advice="Kafka cannot recognize a record that was sent twice deliberately. Store the ids of the processed records together with the "
+    "output.",
+    without_fault="none was involved; the input had the record twice",
 )
 REORDERED = Kind(
     name="input-reordered",
@@ -182,9 +231,11 @@ REORDERED = Kind(
     summary="overtaken in the output by a later record of the same key",
     advice="Process the records of one key one after the other, and do not let a retry overtake.",
     remedy="keep-order",
+    without_fault=_BEFORE_THE_FIRST_FAULT,
 )
 SPREAD = attrs.evolve(
     REORDERED,
+    without_fault="none was involved; the key decides the partition",
     cause="other-partition",
     summary="written to another partition than earlier records of the same key",
     advice="Kafka keeps the order only within a partition. Give each output record the key of its input.",
@@ -268,7 +319,7 @@ ABORTED_INPUT_SKIPPED = Kind(
     name="aborted-input-skipped",
     unit="aborted transaction",
     summary="whose input was never processed again",
-    advice="An abort does not move the consumer back. Seek to the committed offsets after every abort.",
+    advice="An abort does not move the consumer back. The application must return to the committed offsets after every abort.",
     remedy="rewind-after-abort",
 )
 COMMIT_OUTSIDE_TRANSACTION = Kind(
@@ -277,7 +328,7 @@ COMMIT_OUTSIDE_TRANSACTION = Kind(
     summary="outside the transaction that holds the output",
     advice="A crash between the transaction and the commit repeats or loses records. Send the offsets to the transaction.",
     remedy="offsets-in-transaction",
-    without_fault="none is needed; the next crash can repeat or lose records",
+    without_fault="none was active; the next crash can repeat or lose records",
 )
 ABORTED_DELIVERED = Kind(
     name="aborted-records-delivered",
@@ -296,7 +347,7 @@ COMMIT_SKIPS = Kind(
     advice="After a restart or a rebalance, the group continues at the committed offset and never reads the records before it. "
     "Commit the offset of the last processed record plus 1, or let the client library choose the offsets.",
     remedy="commit-next-offset",
-    without_fault="none is needed; the next restart or rebalance can lose records",
+    without_fault="none was active; the next restart or rebalance can lose records",
 )
 COMMIT_TOO_LOW = Kind(
     name="commit-too-low",
@@ -304,7 +355,7 @@ COMMIT_TOO_LOW = Kind(
     summary="one below the next offset",
     advice="A committed offset names the next record to read. Commit the offset of the last processed record plus 1.",
     remedy="commit-next-offset",
-    without_fault="none is needed; every restart or rebalance repeats a record",
+    without_fault="none was active; every restart or rebalance repeats a record",
 )
 REDELIVERED = Kind(
     name="redelivered-after-rebalance",
@@ -376,6 +427,15 @@ RETRY_STORM = Kind(
     advice="Wait between attempts, also in the application's own retry loops. Many such clients can overload a recovering broker.",
     remedy="backoff",
 )
+CONNECTION_CLOSED = Kind(
+    name="connection-closed",
+    severity=Severity.WARNING,
+    unit="connection",
+    summary="closed by a broker",
+    advice="A broker closes the connection of a request that it cannot read, and the client gets no error code. If a version is not "
+    "supported, update the client library, or configure it for a later version of Kafka.",
+    without_fault="none was involved; the broker rejects such a request at any time",
+)
 SLOW_TO_NOTICE = Kind(
     name="slow-to-notice",
     severity=Severity.WARNING,
@@ -413,7 +473,7 @@ IGNORED_SIGTERM = Kind(
     name="no-graceful-shutdown",
     severity=Severity.WARNING,
     summary="the application did not exit after SIGTERM",
-    advice="On SIGTERM, flush the producers, close the consumers and exit. Records that are still buffered are lost otherwise.",
+    advice="On SIGTERM, the application must deliver its buffered records, leave its groups and exit. A kill loses those records.",
 )
 VERIFY_FAILED = Kind(
     name="verify-failed",
@@ -422,4 +482,4 @@ VERIFY_FAILED = Kind(
     without_fault="unknown, because the command runs after all faults",
 )
 
-NAMES = tuple(dict.fromkeys(each.name for each in list(globals().values()) if isinstance(each, Kind)))
+NAMES = tuple(dict.fromkeys(each.title for each in list(globals().values()) if isinstance(each, Kind)))

@@ -6,6 +6,7 @@ in its real library.
 
 from __future__ import annotations
 
+import re
 import tomllib
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from fnmatch import fnmatchcase
@@ -29,6 +30,10 @@ class Advice:
 
     settings: Mapping[str, Sequence[str]]
     text: str
+
+    @property
+    def has_code(self) -> bool:
+        return "`" in self.text
 
 
 def _read_table(name: str) -> dict[str, Any]:
@@ -60,6 +65,35 @@ def settings_for(remedy: str) -> Mapping[str, str]:
     if not remedy:
         return {}
     return {library: _line_of(library, advice) for library, advice in REMEDIES[remedy].items()}
+
+
+def lines_for(remedy: str, libraries: Iterable[str], *, wrapper: str | None) -> list[tuple[str, str]]:
+    """Returns a remedy for people, as labelled lines. It names only what the user can change.
+
+    The brokers see a library, but not who calls it. The settings that go with a call can do harm without it, so they count as code too.
+    """
+    advice_by_library = REMEDIES.get(remedy, {})
+    lines = []
+    for library in libraries:
+        advice = advice_by_library.get(library)
+        if advice is None:
+            continue
+        if wrapper is not None and advice.has_code:
+            lines.append((wrapper, "It calls the Kafka client for you, so look for the setting with which it gives this guarantee."))
+        elif advice.has_code and library in _LIBRARY_FACTS:
+            lines.append((LIBRARIES[library], f"If your own code calls this library: {_line_of(library, advice)}"))
+        else:
+            lines.append((LIBRARIES[library], _line_of(library, advice)))
+    return list(dict.fromkeys(lines))
+
+
+def wrapper_of(command: str, log_paths: Iterable[Path]) -> str | None:
+    """Returns the name of the program that calls the client library for the user, if the command or the logs show one."""
+    texts = [command, *(_beginning_of(path).decode(errors="replace") for path in log_paths)]
+    for name, pattern in _FACTS["wrappers"].items():
+        if any(re.search(pattern, text) for text in texts):
+            return str(name)
+    return None
 
 
 def libraries_of(seen: Observations, client: str) -> tuple[str, ...]:
@@ -98,12 +132,16 @@ def frameworks_in_logs(paths: Iterable[Path]) -> set[str]:
     """Returns the ids of the frameworks that the application's logs mention."""
     found = set()
     for path in paths:
-        with path.open("rb") as log:
-            beginning = log.read(_SEARCHED_LOG_BYTES)
+        beginning = _beginning_of(path)
         for framework, facts in _FRAMEWORK_FACTS.items():
             if any(marker.encode() in beginning for marker in facts.get("log_markers", ())):
                 found.add(framework)
     return found
+
+
+def _beginning_of(log_path: Path) -> bytes:
+    with log_path.open("rb") as log:
+        return log.read(_SEARCHED_LOG_BYTES)
 
 
 def _line_of(library: str, advice: Advice) -> str:

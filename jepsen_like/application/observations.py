@@ -106,7 +106,9 @@ class Send:
         return self.partition, self.header.producer_id, self.header.producer_epoch, self.header.base_sequence
 
     def records(self) -> list[Record]:
-        """Decodes the records. A corrupt batch has none."""
+        """Decodes the records. A corrupt batch has none, and neither has one that `LiveCaptures` has not kept."""
+        if not self.batch:
+            return []
         with contextlib.suppress(CorruptRecord):
             return decode_records(self.batch)
         return []
@@ -241,6 +243,15 @@ class Session:
     """The session timeout, which is infinite if the client does not choose it."""
 
 
+@attrs.frozen(kw_only=True)
+class Rejection:
+    """A broker closed a connection of the application, because it could not read or does not support a request."""
+
+    at_s: float
+    node_id: int
+    reason: str
+
+
 class End(enum.Enum):
     """Why a process of the application ended."""
 
@@ -324,6 +335,9 @@ class Observations:
     """The longest `transaction.timeout.ms` of each client."""
     closed_s: dict[Connection, float] = attrs.field(factory=dict)
     """When connections were closed. Those of a killed broker are missing."""
+    rejections: list[Rejection] = attrs.field(factory=list)
+    named_topics: set[str] = attrs.field(factory=set)
+    """The topics in the application's Metadata requests, whether or not they exist."""
     gaps: list[str] = attrs.field(factory=list)
     """The reasons why the observations are incomplete."""
 
@@ -332,7 +346,7 @@ class Observations:
         """The number of observations that count towards the limit of a run."""
         batches = len(self.sends) + len(self.inputs) + len(self.markers)
         offsets = len(self.positions) + len(self.commits)
-        return len(self.requests) + batches + offsets
+        return len(self.requests) + len(self.rejections) + batches + offsets
 
     def when(self, at_s: float) -> str:
         """Returns a time as the reports show it: in seconds since the start of the application."""

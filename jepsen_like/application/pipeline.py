@@ -10,7 +10,7 @@ from jepsen_like.application.inputs.ids import IdFinder
 from jepsen_like.application.inputs.ledger import FedInput
 from jepsen_like.application.inputs.settings import Input
 from jepsen_like.application.logs import Logs
-from jepsen_like.application.observations import Observations
+from jepsen_like.application.observations import Observations, Partition
 from jepsen_like.application.outputs.appearances import OutputReader, appearances_in
 from jepsen_like.application.outputs.expectation import Expectation
 from jepsen_like.application.outputs.settings import Outputs
@@ -51,6 +51,11 @@ class Traces:
     def input_records(self, record_id: str) -> list[SentRecord]:
         """Returns the stored records of an input, in the order in which they were sent."""
         return self._input_topics.stored(record_id, self._logs)
+
+    def partition_of(self, record_id: str) -> Partition | None:
+        """Returns the partition in which an input was first stored, or None if the brokers have not seen it."""
+        records = self.input_records(record_id)
+        return records[0].send.partition if records else None
 
     def output_attempts(self, record_id: str) -> list[SentRecord]:
         """Returns every attempt to write the id to an output topic, whether or not the brokers kept it."""

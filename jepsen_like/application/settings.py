@@ -50,6 +50,14 @@ class Application:
     """The length of the longest outage. By default, it depends on the seed."""
     catch_up_s: float | None = None
     """The longest wait after the last fault. By default, it follows from the measurements and from the application's progress."""
+    fails_fast: bool = False
+    shrinks: bool = False
+    knows_its_error: bool = False
+    """Whether this run only repeats an error for which another one has waited. Without `catch_up_s`, it waits briefly for late output."""
+    command_without_faults: str = ""
+    """The command line of this run without its choice of faults, to which a report adds a short plan."""
+    plan_settings: Sequence[str] = ()
+    """The lines of the user's plan that configure the cluster, which a short plan must keep."""
     advertised_host: str | None = None
     first_port: int | None = None
 

@@ -17,7 +17,7 @@ GRACE_S = 10.0
 FENCED_S = 15.0
 """A zombie learns within this time that it was fenced. Exiting is then correct."""
 BEFORE_EXIT_S = 5.0
-"""A fault or an error response this shortly before the exit of a process is taken as its cause."""
+"""A report quotes an error response that came this shortly before the exit of a process."""
 EXIT_AFTER_OUTAGE_S = 60.0
 """An outage explains an exit for this long after its end. A client may be in a backoff, and a framework needs time to shut down."""
 MAX_RESTARTS = 4

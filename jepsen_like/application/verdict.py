@@ -12,10 +12,10 @@ from jepsen_like.application.checks.progress import GroupLag
 from jepsen_like.application.checks.recoveries import Recovery
 from jepsen_like.application.client_sections import ClientSection
 from jepsen_like.application.findings import Finding
-from jepsen_like.application.kinds import Severity
+from jepsen_like.application.kinds import Kind, Severity
 from jepsen_like.application.measuring.measurements import Measurements
 from jepsen_like.application.measuring.setup_problems import SetupProblem
-from jepsen_like.application.observations import FaultSpan
+from jepsen_like.application.observations import FaultSpan, Leadership
 from jepsen_like.application.outputs.settings import Guarantee, Outputs
 from jepsen_like.application.pipeline import Pipeline
 
@@ -68,6 +68,8 @@ class Ending:
     untested: list[str] = attrs.field(factory=list)
     """What else the default faults have left out."""
     recoveries: list[Recovery] = attrs.field(factory=list)
+    has_failed_fast: bool = False
+    """Whether a suspicion has ended the faults early."""
 
 
 @attrs.frozen(kw_only=True)
@@ -79,6 +81,7 @@ class Criteria:
     needs_faults: bool = True
     allowed: Sequence[tuple[str, str | None]] = ()
     usual_replicas: int = 3
+    input_topic: str | None = None
     outputs: Outputs | None = None
     """Their guarantee allows some findings."""
 
@@ -88,9 +91,10 @@ class Criteria:
             return False
         return finding.kind.severity is Severity.ERROR or self.fail_on is Severity.WARNING
 
-    def allowance(self, name: str, client_id: str | None) -> str:
-        """Returns the option that allows findings of this name and client, or an empty string."""
-        if (name, None) in self.allowed or (name, client_id) in self.allowed:
+    def allowance(self, kind: Kind, client_id: str | None) -> str:
+        """Returns the option that allows findings of this kind and client, or an empty string."""
+        name = kind.name
+        if any(allowed in (name, kind.title) and client in (None, client_id) for allowed, client in self.allowed):
             return "--allow"
         if self.outputs is None:
             return ""
@@ -123,6 +127,14 @@ class Verdict:
     setup_problem: SetupProblem | None = None
     recoveries_s: Mapping[FaultSpan, float] = attrs.field(factory=dict)
     """The longest time that the application needed to resume all its work after each fault for which the run has seen it do so."""
+    leaderships: Sequence[Leadership] = ()
+    marks: Mapping[str, Sequence[float]] = attrs.field(factory=dict)
+    """`chart_data` explains these two."""
+
+    @property
+    def errors(self) -> list[Finding]:
+        """The findings that fail the run. A backlog comes last, because another error usually says why the application has stopped."""
+        return sorted(filter(self.criteria.fails, self.findings), key=lambda finding: finding.kind.is_backlog)
 
     @property
     def exit_code(self) -> int:

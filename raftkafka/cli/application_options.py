@@ -19,7 +19,7 @@ from raftkafka.cli.output_options import OUTPUT_OPTIONS, outputs_of
 if TYPE_CHECKING:
     from jepsen_like.application.settings import Application
 
-_FAULT_CHOICES = ("--faults", "--plan", "--scenario", "--fault-interval", "--overlap")
+FAULT_CHOICES = ("--faults", "--plan", "--scenario", "--fault-interval", "--overlap")
 _CRASH_BY_DEFAULT = ("--instances", "--container", "--kill-command", *INPUTS)
 
 _OPTIONS = (
@@ -128,6 +128,21 @@ _OPTIONS = (
         "Default: until it has made no progress for 60 s, or for longer if it was measured to be slow.",
     ),
     option(
+        "--fail-fast/--no-fail-fast",
+        "fails_fast",
+        section=Section.RESULT,
+        needs="--run",
+        help="Inject no further fault once an error is suspected, unless the suspicion proves wrong. By default, every fault runs.",
+    ),
+    option(
+        "--shrink/--no-shrink",
+        "shrinks",
+        section=Section.RESULT,
+        needs="--run",
+        help="After a failure, find by further runs the fewest faults that reproduce each error.",
+    ),
+    option("--verbose", section=Section.RESULT, needs="--run", is_flag=True, help="Print the whole report instead of its summary."),
+    option(
         "--seeds",
         section=Section.RESULT,
         needs="--run",
@@ -201,7 +216,7 @@ def _check_default_faults(context: click.Context, given: Mapping[str, ChaosOptio
     """
     on_command_line = {name for name, each in given.items() if context.get_parameter_source(each.name or "") is ParameterSource.COMMANDLINE}
     is_used = {"--outage": "--outage" in given, "--data-loss": context.params["may_lose_data"]}
-    for choice, name in itertools.product(_FAULT_CHOICES, is_used):
+    for choice, name in itertools.product(FAULT_CHOICES, is_used):
         is_replaced = choice in on_command_line and name not in on_command_line
         if choice in given and is_used[name] and not is_replaced:
             raise click.UsageError(f"{name} is one of the default faults, so it cannot be combined with {choice}.")
@@ -236,7 +251,7 @@ def application_of(context: click.Context) -> Application:
         controls=instance_options.controls_of(values),
         fails_on_warnings=values["fail_on"] == "warning",
         allowed=[_allowance(text) for text in values["allow"]],
-        has_own_faults=not given.isdisjoint(_FAULT_CHOICES),
+        has_own_faults=not given.isdisjoint(FAULT_CHOICES),
         has_time_limit="--time" in given,
         may_crash=may_crash,
         racks=_racks(values),

@@ -34,4 +34,13 @@ def _words_of(parameter: click.Parameter, value: Any) -> Iterator[str]:
     else:
         texts = list(value) if isinstance(value, tuple) else [str(value)]
     for text in texts:
-        yield f"{parameter.opts[0]} {shlex.quote(text)}"
+        yield f"{parameter.opts[0]} {_quoted(text)}"
+
+
+def _quoted(text: str) -> str:
+    """Quotes a word for bash and zsh. A report prints no control character, so such a word needs the form that has escapes."""
+    if text.isprintable():
+        return shlex.quote(text)
+    encoded = os.fsencode(text)
+    escaped = [chr(byte) if 32 <= byte < 127 and chr(byte) not in "'\\" else f"\\x{byte:02x}" for byte in encoded]
+    return f"$'{''.join(escaped)}'"

@@ -40,13 +40,19 @@ overlap_option = option(
 
 def fixed_plan(context: click.Context) -> tuple[Step, ...]:
     """Returns the steps of `--plan` or `--scenario`, or none if the faults are random. Raises a usage error for invalid input."""
-    from raftkafka.cluster.faults.plans import KAFKA_FAILOVER_S, scenario_plan
+    from raftkafka.cluster.faults.plans import KAFKA_FAILOVER_S, NO_FAULTS, scenario_plan
     from raftkafka.faults.kinds import InvalidFault
 
     given = context.params
     if given["plan_file"] is None and given["scenario"] is None:
         return ()
     chosen = "--plan" if given["plan_file"] is not None else "--scenario"
+    # --plan and --faults none on the command line replace the faults of a file, so that the command in a report works with any file.
+    on_command_line = {
+        each.opts[0] for each in context.command.params if context.get_parameter_source(each.name or "") is ParameterSource.COMMANDLINE
+    }
+    if chosen not in on_command_line and "--faults" in on_command_line and given["faults"] == NO_FAULTS:
+        return ()
     conflicts = {
         "--scenario": chosen == "--plan" and given["scenario"] is not None,
         "--faults": chosen == "--scenario" and given["faults"] is not None,
@@ -54,7 +60,7 @@ def fixed_plan(context: click.Context) -> tuple[Step, ...]:
         "--overlap": given["overlap"] > 1,
     }
     for name, is_given in conflicts.items():
-        if is_given:
+        if is_given and (name in on_command_line or "--plan" not in on_command_line):
             raise click.UsageError(f"{name} cannot be combined with {chosen}, which gives the time of each fault.")
     if given["plan_file"] is not None:
         return _chaos_plan(context).steps
@@ -85,6 +91,21 @@ def with_plan_lines(context: click.Context, options: Options) -> Options:
     settings = {**{key: value for key, value in wanted.configs.items() if key not in options.settings}, **options.settings}
     broken_rules = ",".join(filter(None, [options.broken_rules, names_of(wanted.broken_rules)]))
     return attrs.evolve(options, broken_rules=broken_rules, settings=settings, node_count=node_count)
+
+
+def plan_setting_lines(context: click.Context) -> list[str]:
+    """Returns the lines with which another plan gets the same cluster as the plan of this run."""
+    from raftkafka.base.rules import names_of
+
+    if context.params["plan_file"] is None:
+        return []
+    settings = _chaos_plan(context).settings
+    lines = [f"set properties.{key} {value}" for key, value in settings.configs.items()]
+    if settings.node_count is not None:
+        lines.append(f"set node_count {settings.node_count}")
+    if settings.broken_rules:
+        lines.append(f"break {names_of(settings.broken_rules)}")
+    return lines
 
 
 def plan_text(path: str) -> str:

@@ -136,7 +136,7 @@ def test_file_whose_ids_could_hide_a_loss_is_rejected(tmp_path: Path, text: str,
 def test_toml_file_sets_the_options_and_the_command_line_overrides_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     runs: list[tuple[Application, Options]] = []
     monkeypatch.setattr(
-        "raftkafka.cli.chaos_commands.run_application_tests", lambda context, options, _: runs.append((application_of(context), options))
+        "raftkafka.cli.chaos_commands.run_application_tests", lambda context, options: runs.append((application_of(context), options))
     )
     (tmp_path / "orders.jsonl").write_text('{"id": "order-1"}')
     (tmp_path / "chaos.toml").write_text(
@@ -162,7 +162,7 @@ def test_toml_file_sets_the_options_and_the_command_line_overrides_it(tmp_path: 
     [
         ("run = ./app", "is not valid TOML"),
         ("", "has no keys"),
-        ('instances = 2\n[input]\ntopic = "a"', "--instances needs --run"),
+        ("instances = 2", "--instances needs --run"),
         ('run = "x"\n[input]\ntopik = "a"', "there is no key 'input.topik'. Did you mean input-topic?"),
         ('run = "x"\n[output]\ntopic = "a"\nguarantee = "exactly-once"', "Move guarantee above the first table"),
         ('run = "x"\ninstances = "2"', "instances: expected an integer"),

@@ -10,6 +10,7 @@ import functools
 import itertools
 import json
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -22,6 +23,8 @@ from typing import Any, Generic, Protocol, TypeVar
 
 import attrs
 import click
+
+from jepsen_like.application.kinds import BACKLOG_TITLE
 
 ROOT = Path(__file__).parents[2]
 VARIANTS = ("bug", "twin")
@@ -66,10 +69,14 @@ class Run:
     seconds: float
     path: Path
     warnings: Sequence[str] = ()
+    experiments: Sequence[str] = ()
+    """How often `--shrink` has reproduced each error."""
 
     def __str__(self) -> str:
         errors = ", ".join(dict.fromkeys(f"{kind} ({cause})" if cause else kind for kind, cause in self.errors)) or "no errors"
-        return f"seed {self.seed}  {self.result:7}  {errors}  {self.seconds:.0f} s  {self.path}"
+        return f"seed {self.seed}  {self.result:7}  {errors}  {self.seconds:.0f} s  {self.path}" + "".join(
+            f"\n    {each}" for each in self.experiments
+        )
 
 
 def run_config(config: Path, *, name: str, seed: int, options: Sequence[str], environment: Mapping[str, str], output: Path) -> Run:
@@ -82,13 +89,18 @@ def run_config(config: Path, *, name: str, seed: int, options: Sequence[str], en
     started_s = time.monotonic()
     with log.open("wb") as stream:
         subprocess.run([*command, *options], cwd=ROOT, env=environment, stdout=stream, stderr=stream)
-    path = next(folder.rglob("report.json"), None)
+    path = next(folder.glob("*/report.json"), None)
     report = json.loads(path.read_text()) if path else {"result": "no report", "findings": []}
     return Run(
         seed=seed,
         result=report["result"],
-        errors=[(finding["kind"], finding.get("cause")) for finding in errors_of(report)],
+        errors=[(BACKLOG_TITLE if finding.get("backlog") else finding["kind"], finding.get("cause")) for finding in errors_of(report)],
         warnings=[finding["kind"] for finding in report["findings"] if finding["severity"] == "warning"],
+        experiments=[
+            f"{error['kind']}: reproduced in {plan['reproduced']} of {plan['tries']} tries with {plan['file'] or 'no fault'}"
+            for error in errors_of(report)
+            if (plan := error["short_plan"]) and plan["tries"]
+        ],
         seconds=time.monotonic() - started_s,
         path=path.with_suffix(".txt") if path else log,
     )
@@ -171,8 +183,9 @@ def suite_command(suite: Suite[S]) -> click.Command:
     @click.option(
         "--output", type=click.Path(path_type=Path), default=f"reports/{suite.folder.name}", show_default=True, help="The reports' folder."
     )
+    @click.option("--chaos-options", default="", metavar="TEXT", help="Further options for raftkafka chaos, such as --shrink.")
     @click.argument("names", nargs=-1, type=click.Choice(list(suite.services)), metavar="[NAME]...")
-    def command(seeds: list[int], jobs: int, only: str | None, output: Path, names: tuple[str, ...]) -> None:
+    def command(seeds: list[int], jobs: int, only: str | None, output: Path, chaos_options: str, names: tuple[str, ...]) -> None:
         built = []
         skipped = []
         for name in names or suite.services:
@@ -183,7 +196,8 @@ def suite_command(suite: Suite[S]) -> click.Command:
                 skipped.append(name)
                 print(f"skipped {name}: {error}", flush=True)
         outcomes = []
-        for outcome in suite.run_all(built, variants=[only] if only else VARIANTS, seeds=seeds, jobs=jobs, output=output):
+        chosen = attrs.evolve(suite, options=[*suite.options, *shlex.split(chaos_options)])
+        for outcome in chosen.run_all(built, variants=[only] if only else VARIANTS, seeds=seeds, jobs=jobs, output=output):
             outcomes.append(outcome)
             print(outcome, flush=True)
         _print_summary(outcomes, skipped)

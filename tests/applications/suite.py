@@ -46,7 +46,7 @@ APPLICATIONS = {
         Application("slow-commits", "confluent-kafka", "input-lost", "committed-before-processing"),
         Application("slow-start", "confluent-kafka", "input-lost", "output-truncated"),
         Application("in-container", "confluent-kafka", "input-lost", "committed-before-processing"),
-        Application("marked-before-work", "confluent-kafka", "input-lost"),
+        Application("marked-before-work", "confluent-kafka", "input-lost", "skipped-redelivery"),
         Application("flush-timeout", "confluent-kafka", "input-lost", "committed-before-acknowledgement"),
         Application("dead-poll-loop", "confluent-kafka", "stopped-working"),
         Application("half-fan-out", "confluent-kafka", "input-lost", "partial-output"),

@@ -17,6 +17,7 @@ from jepsen_like.application.checks.stalls import Stall
 from jepsen_like.application.measuring.measurements import Measurements
 from jepsen_like.application.measuring.setup_problems import SetupProblem, Symptom
 from jepsen_like.application.reports.ci_reports import report_json
+from jepsen_like.application.short_plans import ShortPlan
 from jepsen_like.application.traits import TRAIT_ORDER
 from raftkafka.cli.application_options import application_of, check_application_options
 from raftkafka.cli.chaos_commands import chaos
@@ -115,7 +116,11 @@ def full_report() -> dict[str, Any]:
         measured=Measurements(start_s=1.0),
         setup_problem=SetupProblem(symptom=Symptom.EXITED, text="It exited.", log_name="application.log"),
     )
-    return json.loads(report_json(attrs.evolve(report, verdict=verdict, facts=dict.fromkeys(facts, ""))))
+    return json.loads(
+        report_json(
+            attrs.evolve(report, verdict=verdict, facts=dict.fromkeys(facts, ""), short_plans=[ShortPlan(faults=(), file=None, command="")])
+        )
+    )
 
 
 def fields_in(value: Any, path: str = "") -> Iterator[tuple[str, str]]:

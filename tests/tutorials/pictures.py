@@ -45,7 +45,7 @@ def show_hotspot(page: Any, _directory: Path) -> None:
 def show_chaos_report(page: Any, directory: Path) -> None:
     (report,) = directory.glob("reports/chaos/*/report.html")
     page.goto(report.as_uri())
-    show(page, "Failed.", height=600)
+    show(page, "Failed.", height=1000)
 
 
 def show_violation(page: Any, directory: Path) -> None:

@@ -17,7 +17,7 @@ from jepsen_like.application.capture_reader.leaders import LeaderReader, Topics
 from jepsen_like.application.capture_reader.offsets import OffsetReader
 from jepsen_like.application.capture_reader.pending import Pending
 from jepsen_like.application.capture_reader.producing import ProduceReader
-from jepsen_like.application.observations import THE_RUN, Broker, Client, Connection, Observations, Request
+from jepsen_like.application.observations import THE_RUN, Broker, Client, Connection, Observations, Rejection, Request
 from jepsen_like.application.traits import traits_of
 from raftkafka.base.capture_file import Entry, EntryKind
 from raftkafka.base.errors import CorruptRecord, DecodeError
@@ -82,6 +82,8 @@ class CaptureReader:
                 self._read_fetch_response(connection, entry)
             case EntryKind.CLOSED:
                 self._read_closed(broker, entry)
+            case EntryKind.REJECTED if entry.at_s <= self._until_s:
+                self._read_rejected(broker, entry)
             case EntryKind.LEADING:
                 self._leaders.read_leading(broker, entry)
             case EntryKind.RESIGNED:
@@ -98,9 +100,16 @@ class CaptureReader:
     # Connections
 
     def _read_opened(self, broker: Broker, entry: Entry) -> None:
-        listener = str(entry.payload, "utf-8")
-        instance = 1 if self._instances is None else self._instances.get(listener, THE_RUN)
+        instance = self._instance_of(str(entry.payload, "utf-8"))
         self._open[broker, entry.connection] = Connection(broker, entry.connection, instance)
+
+    def _read_rejected(self, broker: Broker, entry: Entry) -> None:
+        listener, reason = msgpack.unpackb(entry.payload)
+        if self._instance_of(listener) != THE_RUN:
+            self._seen.rejections.append(Rejection(at_s=entry.at_s, node_id=broker.node_id, reason=reason))
+
+    def _instance_of(self, listener: str) -> int:
+        return 1 if self._instances is None else self._instances.get(listener, THE_RUN)
 
     def _read_closed(self, broker: Broker, entry: Entry) -> None:
         connection = self._open.pop((broker, entry.connection), None)
@@ -135,6 +144,8 @@ class CaptureReader:
                 self._producing.read_request(pending)
                 for send in pending.sends.values():
                     self._add_trait(send.client, "idempotence", "on" if send.header.producer_id >= 0 else "off")
+            case ApiKey.METADATA:
+                self._seen.named_topics.update(topic.name for topic in pending.body.topics or () if topic.name)
             case ApiKey.FETCH:
                 self._fetching.read_request(pending)
             case ApiKey.OFFSET_COMMIT | ApiKey.TXN_OFFSET_COMMIT:

@@ -6,6 +6,7 @@
 - `sample_doubts`: whether the measured expectation was wrong.
 - `exposures`: the moments at which a crash could lose an input.
 - `producers`, `retries`, `transactions`, `consumers`, `members`, `stalls` and `storms`: the mistakes that requests reveal.
+- `connections`: why the brokers closed connections.
 - `lifecycle`: how the application's processes ended.
 - `client_bugs`: the known bug of a client library that explains other findings.
 """

@@ -25,7 +25,7 @@ _IN_FLIGHT_S = 1.0
 """The last request before a hang may precede the coordinator's failure by this long."""
 _TRANSACTION_KEYS = (ApiKey.INIT_PRODUCER_ID, ApiKey.ADD_OFFSETS_TO_TXN, ApiKey.TXN_OFFSET_COMMIT, ApiKey.END_TXN)
 _REMEDY = "close-idle-connections"
-_SYMPTOMS = (kinds.STOPPED_WORKING, kinds.OUTPUT_STOPPED, kinds.NEVER_COMMITTED, kinds.NEVER_FETCHED, kinds.IGNORED_SIGTERM)
+_SYMPTOMS = (kinds.STOPPED_WORKING, kinds.OUTPUT_STOPPED, kinds.UNFETCHED_BACKLOG, kinds.UNCOMMITTED_BACKLOG, kinds.IGNORED_SIGTERM)
 """What the checks find when a thread of the application is blocked for good."""
 
 

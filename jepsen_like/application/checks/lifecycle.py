@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from jepsen_like.application import kinds
 from jepsen_like.application.activity import of_instance
-from jepsen_like.application.findings import Incident, fault_during
+from jepsen_like.application.findings import Incident, fault_before, fault_during
 from jepsen_like.application.observations import NORMAL_CODES, End, Observations, Process, Request, error_name
 from jepsen_like.application.thresholds import BEFORE_EXIT_S, EXIT_AFTER_OUTAGE_S, FENCED_S, GRACE_S
 from raftkafka.base.errors import ErrorCode
@@ -80,11 +80,11 @@ def _was_restarted_after_forced_abort(seen: Observations, process: Process) -> b
 
 def _check_crash(seen: Observations, process: Process, exit_code: int) -> Iterator[Incident]:
     """Reports a process that has failed, and also that the application gave up if this was the last of several failures."""
-    fault = fault_during(seen.faults, process.until_s, process.until_s)
+    fault = fault_before(seen.faults, process.until_s)
     yield Incident(
         kind=kinds.CRASHED,
         client=None,
-        fault=fault or fault_during(seen.faults, process.until_s - BEFORE_EXIT_S, process.until_s),
+        fault=fault,
         example=f"{_subject(seen, process)} {_exit_text(exit_code)}.{_last_error_text(seen, process)}{_output_text(process)}",
     )
     starts = [other for other in seen.processes if other.instance == process.instance]

@@ -22,7 +22,7 @@ _MORE_TIME = "Lower --input-rate, or raise --catch-up."
 
 @attrs.frozen(kw_only=True)
 class Losses:
-    """The inputs that are lost. `doubt` says why the run cannot tell about the other missing inputs, if there are any."""
+    """The inputs that are lost, or that stay in a backlog for good. `doubt` says why the run cannot tell about any other missing ones."""
 
     lost: Sequence[str] = ()
     doubt: str | None = None
@@ -73,6 +73,33 @@ def find_losses(seen: Observations, logs: Logs, traces: Traces, comparison: Comp
     pending = _pending_at_rest(logs, traces, comparison)
     reason = "the application had not committed them, so a restart would process them. Let it write its output sooner, or on SIGTERM."
     return _losses(missing, lost=[record_id for record_id in missing if record_id not in pending], reason=reason)
+
+
+def suspected_losses(seen: Observations, logs: Logs, traces: Traces, comparison: Comparison) -> list[str]:
+    """Returns the missing inputs that the application seems to have finished with, in a run whose outputs were read at `seen.end_s`."""
+    overdue_s = overdue_after_s(seen)
+    suspected = set(_committed(logs, traces, comparison.missing, before_s=seen.end_s - overdue_s))
+
+    # Where no commit tells that, an input is suspected if one that was sent much later has overtaken it.
+    committed_partitions = {commit.partition for commit in logs.commits}
+    missing = set(comparison.missing)
+    latest_done_s = {traces.partition_of(each): traces.fed[each].sent_s for each in comparison.required if each not in missing}
+    for record_id in comparison.missing:
+        partition = traces.partition_of(record_id)
+        if partition not in committed_partitions and traces.fed[record_id].sent_s + overdue_s < latest_done_s.get(partition, -math.inf):
+            suspected.add(record_id)
+    return [record_id for record_id in comparison.missing if record_id in suspected]
+
+
+def backlog_of(logs: Logs, traces: Traces, comparison: Comparison) -> set[str]:
+    """Returns the missing inputs that are still in Kafka and not committed, so that a restart would process them.
+
+    An application that commits no offsets to Kafka has finished with an input if it has processed a later one of the same partition.
+    """
+    committed_partitions = {commit.partition for commit in logs.commits}
+    in_committed_partitions = [record_id for record_id in comparison.missing if traces.partition_of(record_id) in committed_partitions]
+    uncommitted = set(in_committed_partitions).difference(_committed(logs, traces, in_committed_partitions, before_s=math.inf))
+    return uncommitted | _pending_at_rest(logs, traces, comparison)
 
 
 def dropped_without_faults(seen: Observations, logs: Logs, traces: Traces, comparison: Comparison) -> list[str]:

@@ -6,14 +6,15 @@ The checks have decided which inputs those are. A cause only selects the advice,
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 
 import attrs
 
 from jepsen_like.application import kinds
 from jepsen_like.application.checks.end_to_end import Disorder
-from jepsen_like.application.diagnosis.timelines import AFTERWARDS_S, Histories, History
-from jepsen_like.application.findings import Incident, counted, fault_during
+from jepsen_like.application.diagnosis.gaps import Gap, Gaps
+from jepsen_like.application.diagnosis.timelines import Histories, History
+from jepsen_like.application.findings import Incident, counted, fault_before
 from jepsen_like.application.kinds import Kind
 from jepsen_like.application.logs import Logs, Outcome
 from jepsen_like.application.observations import FaultSpan, Observations, Process, Send, grouped
@@ -23,7 +24,7 @@ from jepsen_like.application.pipeline import Traces
 
 @attrs.frozen
 class Cause:
-    """The kind of finding that an input belongs to, and the fault that probably led to it."""
+    """The kind of finding that an input belongs to, and the fault after which it went wrong."""
 
     kind: Kind
     fault: FaultSpan | None
@@ -46,17 +47,27 @@ class Diagnosis:
         self._logs = logs
         self._traces = traces
         self._histories = Histories(seen, logs, traces)
+        self._gaps = Gaps(seen, traces, self._histories)
 
     def losses(self, ids: Sequence[str]) -> Iterator[Incident]:
         parked = _parked_inputs(self._seen, self._logs, self._traces, ids)
         cases = []
-        for record_id in ids:
-            history = self._histories.of(record_id)
-            if (send := parked.get(record_id)) is not None:
-                cause = self._cause(kinds.PARKED, send.at_s)
-                cases.append(_Case(history=history, cause=cause, symptom=f"is only in {send.partition}"))
-            else:
-                cases.append(_Case(history=history, cause=self._why_lost(history), symptom=self._loss_text(record_id)))
+        for gap in self._gaps.of(ids):
+            for history in gap.inputs:
+                record_id = history.fed.id
+                if (send := parked.get(record_id)) is not None:
+                    cases.append(_Case(history=history, cause=Cause(kinds.PARKED, gap.fault), symptom=f"is only in {send.partition}"))
+                else:
+                    cause = Cause(self._why_lost(history, gap), gap.fault)
+                    cases.append(_Case(history=history, cause=cause, symptom=self._loss_text(record_id)))
+        return self._incidents(cases)
+
+    def backlog(self, ids: Sequence[str]) -> Iterator[Incident]:
+        cases = []
+        for gap in self._gaps.of(ids):
+            for history in gap.inputs:
+                cause = Cause(kinds.UNCOMMITTED_BACKLOG if history.deliveries else kinds.UNFETCHED_BACKLOG, gap.fault)
+                cases.append(_Case(history=history, cause=cause, symptom=self._loss_text(history.fed.id)))
         return self._incidents(cases)
 
     def repeats(self, ids: Sequence[str]) -> Iterator[Incident]:
@@ -83,31 +94,30 @@ class Diagnosis:
             cases.append(_Case(history=history, cause=cause, symptom=symptom))
         return self._incidents(cases)
 
-    def stopped_output(self, record_id: str) -> Iterator[Incident]:
+    def stopped_output(self, record_id: str, missing_ids: Sequence[str]) -> Iterator[Incident]:
         """Returns the incident for an output that has none of the inputs after the last fault, of which this is the first."""
         symptom = "is not in the output, and neither is any other input after the last fault"
-        return self._incidents([_Case(history=self._histories.of(record_id), cause=Cause(kinds.OUTPUT_STOPPED, None), symptom=symptom)])
+        [gap] = [gap for gap in self._gaps.of(missing_ids) if any(history.fed.id == record_id for history in gap.inputs)]
+        cause = Cause(kinds.OUTPUT_STOPPED, gap.fault)
+        return self._incidents([_Case(history=self._histories.of(record_id), cause=cause, symptom=symptom)])
 
     # --- missing inputs
 
-    def _why_lost(self, history: History) -> Cause:
-        record_id = history.fed.id
-        is_in_output = record_id in self._traces.appearances
+    def _why_lost(self, history: History, gap: Gap) -> Kind:
+        is_in_output = history.fed.id in self._traces.appearances
         if history.printed_s is not None and not is_in_output:
-            return Cause(kinds.OUTPUT_DISAPPEARED, self._fault_that_ended(self._seen.processes, after_s=history.printed_s))
+            return kinds.OUTPUT_DISAPPEARED
         if history.inputs and not history.deliveries:
-            return self._cause(kinds.SKIPPED_AFTER_TRUNCATION if history.replaces_fetched_record else kinds.NEVER_FETCHED, history.fed_s)
-
-        # A record that is in the output does not explain why another one is missing, and neither do the earlier attempts to write it.
-        stored_contents = {attempt.content for attempt in history.attempts if self._logs.is_stored(attempt.send)}
-        failed_sends = [attempt.send for attempt in history.attempts if attempt.content not in stored_contents]
-        if failed_sends:
-            return self._cause(self._why_not_stored(history, failed_sends), failed_sends[-1].at_s)
+            return kinds.SKIPPED_AFTER_TRUNCATION if history.replaces_fetched_record else kinds.NEVER_FETCHED
+        if history.unstored_sends:
+            return self._why_not_stored(history, history.unstored_sends)
+        if history.inputs and self._is_uncommitted(history):
+            return kinds.PASSED_OVER
+        if is_in_output:
+            return kinds.PARTIAL_OUTPUT
         if not history.inputs:
-            return self._why_untraced_input_is_lost(history)
-        if self._is_uncommitted(history):
-            return self._cause(kinds.NEVER_COMMITTED, history.deliveries[-1].at_s)
-        return self._cause(kinds.PARTIAL_OUTPUT if is_in_output else kinds.COMMITTED_BEFORE_PROCESSING, self._dropped_s(history))
+            return kinds.ACCEPTED_WITHOUT_OUTPUT
+        return kinds.SKIPPED_REDELIVERY if gap.was_redelivered else kinds.COMMITTED_BEFORE_PROCESSING
 
     def _why_not_stored(self, history: History, sends: Sequence[Send]) -> Kind:
         """Returns the kind for an input whose output the application has sent, but which the brokers do not have."""
@@ -119,7 +129,7 @@ class Diagnosis:
             if (original := logs.discarded.get(send)) is not None:
                 return kinds.OUTPUT_DISCARDED_AFTER_ABORT if logs.is_aborted(original) else kinds.OUTPUT_DISCARDED
         if history.inputs and self._is_uncommitted(history):
-            return kinds.NEVER_COMMITTED
+            return kinds.PASSED_OVER
         if sends[-1].header.is_transactional:
             return kinds.OUTPUT_ABORTED
         if history.commit is not None and _created_s(sends[0]) > history.commit.at_s:
@@ -127,29 +137,9 @@ class Diagnosis:
             return kinds.PARTIAL_OUTPUT if history.fed.id in self._traces.appearances else kinds.COMMITTED_BEFORE_PROCESSING
         return kinds.COMMITTED_BEFORE_ACKNOWLEDGEMENT if self._seen.inputs else kinds.ACCEPTED_BEFORE_ACKNOWLEDGEMENT
 
-    def _why_untraced_input_is_lost(self, history: History) -> Cause:
-        """Returns the cause for an input that is in no topic, or whose encoding hides the id."""
-        fault = fault_during(self._seen.faults, history.fed_s, history.fed_s + AFTERWARDS_S)
-        if history.fed.id in self._traces.appearances:
-            return Cause(kinds.PARTIAL_OUTPUT, fault)
-        return Cause(kinds.ACCEPTED_WITHOUT_OUTPUT, fault)
-
     def _is_uncommitted(self, history: History) -> bool:
         """Whether no commit covers an input. The acknowledgements of a share group are not recorded, so its inputs count as committed."""
         return history.commit is None and not self._seen.shares
-
-    def _dropped_s(self, history: History) -> float:
-        """Returns when the application probably dropped a committed input: at a crash soon after the commit, or else when it got it."""
-        if history.commit is not None:
-            process = self._seen.process_of(history.commit.client, history.commit.at_s)
-            if process.until_s < min(history.commit.at_s + AFTERWARDS_S, self._seen.end_s):
-                return process.until_s
-        return history.deliveries[-1].at_s
-
-    def _fault_that_ended(self, processes: Iterable[Process], *, after_s: float) -> FaultSpan | None:
-        """Returns the fault during which the first of these processes ended after a time."""
-        end_times = [process.until_s for process in processes if after_s < process.until_s < self._seen.end_s]
-        return fault_during(self._seen.faults, min(end_times), min(end_times)) if end_times else None
 
     def _loss_text(self, record_id: str) -> str:
         """Returns what the output lacks of an id, as the rest of a sentence that begins with the id."""
@@ -233,13 +223,13 @@ class Diagnosis:
     # --- incidents
 
     def _cause(self, kind: Kind, begin_s: float, end_s: float | None = None) -> Cause:
-        """Returns a cause with the fault that was active at a moment, or within a period."""
-        return Cause(kind, fault_during(self._seen.faults, begin_s, end_s or begin_s))
+        """Returns a cause with the fault after which a moment or a period came."""
+        return Cause(kind, fault_before(self._seen.faults, begin_s, end_s))
 
     def _incidents(self, cases: Sequence[_Case]) -> Iterator[Incident]:
         """Yields an incident for each case. Only the first one of a kind becomes the example, so only that one needs a timeline."""
-        for kind, of_kind in grouped(cases, lambda case: case.cause.kind).items():
-            of_kind.sort(key=lambda case: case.history.fed_s)
+        in_order = sorted(cases, key=lambda case: case.history.fed_s)
+        for kind, of_kind in grouped(in_order, lambda case: case.cause.kind).items():
             for case in of_kind:
                 fed = case.history.fed
                 key = "" if fed.key is None else f" (key {fed.key!r})"
@@ -249,6 +239,7 @@ class Diagnosis:
                     fault=case.cause.fault,
                     example=f"Id {fed.id}{key} {case.symptom}.",
                     timeline=self._histories.timeline(case.history) if case is of_kind[0] else (),
+                    sent_s=case.history.fed_s,
                 )
 
 

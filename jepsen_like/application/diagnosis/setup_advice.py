@@ -1,4 +1,4 @@
-"""Guesses which option solves a problem that appeared before any fault."""
+"""Suggests the option that solves a problem which appeared before any fault. It names a cause only if a log or a broker shows a sign."""
 
 from __future__ import annotations
 
@@ -16,6 +16,8 @@ from jepsen_like.application.observations import End, Observations
 from jepsen_like.application.outputs.topics import SentRecord
 from jepsen_like.application.pipeline import Traces
 
+_MAX_TOPICS = 10
+_INPUT_TOPIC_ADVICE = "Name its input with --input-topic, which is `topic` under [input] in a file."
 _BOOTSTRAP_ADVICE = (
     "The application must connect to KAFKA_BOOTSTRAP_SERVERS. If it reads another variable, set that with --env 'NAME={bootstrap}'."
 )
@@ -57,44 +59,58 @@ _ADVICE_BY_SYMPTOM = {
 }
 
 
-def with_advice(problem: SetupProblem, seen: Observations, logs: Logs, traces: Traces | None) -> SetupProblem:
-    """Returns the problem together with the most likely remedy."""
+def with_advice(problem: SetupProblem, seen: Observations, logs: Logs, traces: Traces | None, *, input_topic: str | None) -> SetupProblem:
+    """Returns the problem together with its remedy, if one is known."""
+    from_log = _advice_from_log(problem.complaints, seen)
+    other_input = _wrong_input_topic(seen, input_topic)
     match problem.symptom:
         case Symptom.EXITED:
-            advice = _advice_from_log(problem.log) or ("" if seen.requests else f"It never connected to a broker. {_BOOTSTRAP_ADVICE}")
-        case Symptom.NO_REQUEST if seen.processes and all(process.end is End.EXITED for process in seen.processes):
-            advice = _advice_from_log(problem.log) or _DETACHED_ADVICE
+            advice = from_log
         case Symptom.NO_REQUEST:
-            advice = _advice_from_log(problem.log) or f"{_BOOTSTRAP_ADVICE} If it only starts slowly, raise --start-timeout."
+            advice = other_input or from_log or _no_request_advice(problem, seen)
         case Symptom.NO_RECORDS:
-            advice = _wrong_input_topic(seen) or why_no_records(seen, moved_times(seen)) or ""
+            advice = other_input or why_no_records(seen, moved_times(seen)) or ""
         case Symptom.NO_OUTPUT if traces is not None:
-            advice = no_output_advice(seen, logs, traces, log=problem.log)
+            advice = no_output_advice(seen, logs, traces, from_log=from_log)
         case Symptom.MISSING_OUTPUT if traces is not None:
             advice = _missing_output_advice(seen, logs, traces)
         case _:
             advice = _ADVICE_BY_SYMPTOM.get(problem.symptom, "")
+    if seen.rejections:
+        # Without any request, the other advice would be about the address, which the application evidently has.
+        advice = f"A broker closed a connection of the application: {seen.rejections[-1].reason}. {advice if seen.requests else ''}".strip()
     return attrs.evolve(problem, advice=advice)
 
 
-def no_output_advice(seen: Observations, logs: Logs, traces: Traces, *, log: str = "") -> str:
+def _no_request_advice(problem: SetupProblem, seen: Observations) -> str:
+    if seen.requests:
+        return "It has connected to the brokers. If it only starts slowly, raise --start-timeout."
+    if problem.last_error:
+        return "It never connected to a broker."
+    if seen.processes and all(process.end is End.EXITED for process in seen.processes):
+        return _DETACHED_ADVICE
+    return f"It never connected to a broker. {_BOOTSTRAP_ADVICE} If it only starts slowly, raise --start-timeout."
+
+
+def no_output_advice(seen: Observations, logs: Logs, traces: Traces, *, from_log: str = "") -> str:
     """Returns the likely reason why no id is in any output."""
     outputs = traces.pipeline.outputs
-    if advice := _wrong_input_topic(seen):
+    if advice := _wrong_input_topic(seen, traces.pipeline.input.topic):
         return advice
     if others := _topics_of(in_other_topics(seen, logs, traces, traces.fed)):
         return f"The ids are in: {', '.join(others)}. Name the right one with --output-topic."
     written = sorted({send.partition.topic for send in seen.sends})
     if outputs.topics and set(outputs.topics).isdisjoint(written):
         fact = f"The application wrote nothing to topic {' or '.join(outputs.topics)}."
-        guess = f"It wrote to: {', '.join(written)}." if written else "Check that it accepts the input's format."
-        return f"{fact} {_advice_from_log(log) or guess}"
+        if written:
+            return f"{fact} It wrote to: {', '.join(written)}. If one of them is its output, name that with --output-topic."
+        return f"{fact} {from_log}".strip()
     place = f"No committed record of topic {' or '.join(outputs.topics)}" if outputs.topics else "No line of the output command"
     guess = (
         "The id must be in the output as text, so decode any other form with --output-command. Check an aggregate with --verify, "
         "and raise --catch-up if the output only comes late."
     )
-    return f"{place} contains the id of an input record. {_advice_from_log(log) or guess}"
+    return f"{place} contains the id of an input record. {from_log or guess}"
 
 
 def _missing_output_advice(seen: Observations, logs: Logs, traces: Traces) -> str:
@@ -107,13 +123,18 @@ def _missing_output_advice(seen: Observations, logs: Logs, traces: Traces) -> st
     return "If the application drops some inputs by design, feed only inputs that it keeps. If their output comes late, raise --catch-up."
 
 
-def _wrong_input_topic(seen: Observations) -> str | None:
-    fed_topics = {send.partition.topic for send in seen.inputs}
-    asked_topics = {position.partition.topic for position in seen.positions} | {delivery.partition.topic for delivery in seen.deliveries}
-    if not fed_topics or not fed_topics.isdisjoint(asked_topics):
-        return None
-    others = f" It reads: {', '.join(sorted(asked_topics))}." if asked_topics else ""
-    return f"The application never read topic {' or '.join(sorted(fed_topics))}. Check --input-topic.{others}"
+def _wrong_input_topic(seen: Observations, input_topic: str | None) -> str:
+    """Returns advice if the application does not read the input. A consumer of a topic that does not exist only asks for its metadata."""
+    fed_topics = {send.partition.topic for send in seen.inputs} | ({input_topic} if input_topic else set())
+    read_topics = {position.partition.topic for position in seen.positions} | {delivery.partition.topic for delivery in seen.deliveries}
+    if not fed_topics or not fed_topics.isdisjoint(read_topics):
+        return ""
+    fact = f"The application never read topic {' or '.join(sorted(fed_topics))}."
+    if read_topics:
+        return f"{fact} It reads: {', '.join(sorted(read_topics))}. {_INPUT_TOPIC_ADVICE}"
+    if seen.named_topics and fed_topics.isdisjoint(seen.named_topics):
+        return f"{fact} It requested: {', '.join(sorted(seen.named_topics)[:_MAX_TOPICS])}. {_INPUT_TOPIC_ADVICE}"
+    return fact if seen.inputs else ""
 
 
 def _topics_of(records_by_id: Mapping[str, Sequence[SentRecord]]) -> list[str]:
@@ -123,8 +144,11 @@ def _topics_of(records_by_id: Mapping[str, Sequence[SentRecord]]) -> list[str]:
     return sorted(topics)
 
 
-def _advice_from_log(log: str) -> str:
+def _advice_from_log(complaints: Sequence[str], seen: Observations) -> str:
+    text = "\n".join(complaints)
     for pattern, advice in _ADVICE_BY_LOG_PATTERN.items():
-        if re.search(pattern, log, re.IGNORECASE):
+        # An application that has got no record cannot have rejected one.
+        is_possible = advice is not _FORMAT_ADVICE or bool(seen.deliveries)
+        if is_possible and re.search(pattern, text, re.IGNORECASE):
             return advice
     return ""

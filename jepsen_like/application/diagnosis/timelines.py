@@ -38,6 +38,8 @@ class History:
     """Whether the application had fetched another record at the same offset, which a truncation then removed."""
     attempts: Sequence[SentRecord]
     """The records with its id that the application sent to an output topic."""
+    unstored_sends: Sequence[Send]
+    """The attempts whose record is in no log. A record that is stored does not explain why another one is missing."""
     commit: Commit | None
     """The first commit that covered the input."""
     printed_s: float | None
@@ -70,12 +72,15 @@ class Histories:
         inputs = self._traces.input_records(record_id)
         of_offset = self._deliveries_of(inputs[0]) if inputs else []
         deliveries = [delivery for delivery in of_offset if delivery.at_s >= inputs[0].send.at_s]
+        attempts = self._traces.output_attempts(record_id)
+        stored_contents = {attempt.content for attempt in attempts if self._logs.is_stored(attempt.send)}
         return History(
             fed=self._traces.fed[record_id],
             inputs=inputs,
             deliveries=deliveries,
             replaces_fetched_record=len(deliveries) < len(of_offset),
-            attempts=self._traces.output_attempts(record_id),
+            attempts=attempts,
+            unstored_sends=[attempt.send for attempt in attempts if attempt.content not in stored_contents],
             commit=self._first_commit_after(inputs[0]) if inputs else None,
             printed_s=self._traces.pipeline.printed_s.get(record_id),
         )
@@ -86,7 +91,7 @@ class Histories:
         begin_s = min(events).at_s
         horizon_s = self._horizon_s(max(events).at_s)
 
-        processes = self._processes_with(history)
+        processes = self.processes_with(history)
         for process in processes:
             events += (event for event in _process_events(process) if begin_s <= event.at_s < horizon_s)
         end_times = [process.until_s for process in processes if process.until_s < horizon_s]
@@ -121,7 +126,7 @@ class Histories:
         commits = self._commits[partition]
         return commits[index] if index < len(commits) else None
 
-    def _processes_with(self, history: History) -> list[Process]:
+    def processes_with(self, history: History) -> list[Process]:
         """Returns the processes that fetched an input or sent its output. Without a trace of it, any process may have had it."""
         seen = self._seen
         processes = [seen.process_of(delivery.client, delivery.at_s) for delivery in history.deliveries]

@@ -16,6 +16,10 @@ from raftkafka.cluster.faults.plans import Step
 from raftkafka.cluster.nodes import Nodes
 
 
+class NoSpareBroker(NotMeasured):
+    """No run can keep a broker away from this cluster."""
+
+
 class Holds:
     """Each method returns when its fault is over."""
 
@@ -30,7 +34,7 @@ class Holds:
         schedule = self._schedule
         if not self._can_spare_a_broker():
             schedule.follow([step])
-            raise NotMeasured("a topic has fewer than three replicas, or needs all of them for a write")
+            raise NoSpareBroker("a topic has fewer than three replicas, or needs all of them for a write")
 
         def has_failed_over(seen: Observations) -> bool:
             absent_nodes = schedule.absent_nodes

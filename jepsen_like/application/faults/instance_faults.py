@@ -62,7 +62,7 @@ class InstanceFaults:
 
     def _kill(self, fault: ActiveFault) -> None:
         with self._victim(fault, "kill instance {}") as instance, self._neighbour(fault, instance) as neighbour:
-            with self._aimed(fault, instance, neighbour, held_ms=_HELD_BEFORE_KILL_MS):
+            with self._watch.aiming(), self._aimed(fault, instance, neighbour, held_ms=_HELD_BEFORE_KILL_MS):
                 instance.kill()
             self._start_again(fault, instance, neighbour)
 
@@ -115,7 +115,7 @@ class InstanceFaults:
     def _pause_once(self, fault: ActiveFault, instance: Instance, neighbour: Instance) -> bool:
         """Returns whether another instance took over during the pause."""
         with contextlib.ExitStack() as pause:
-            with self._aimed(fault, instance, neighbour, held_ms=_HELD_BEFORE_PAUSE_MS):
+            with self._watch.aiming(), self._aimed(fault, instance, neighbour, held_ms=_HELD_BEFORE_PAUSE_MS):
                 pause.enter_context(instance.paused())
             neighbour.start()
             has_lost_partitions = self._lose_partitions(fault, instance.process)

@@ -62,6 +62,17 @@ class RecoveryWait:
 
         next_look_s = since_s
 
+        def recovery_so_far(*, blocked_s: float = 0.0) -> Recovery:
+            return Recovery(
+                fault_s=fault_s,
+                absent_nodes=tuple(sorted(absent_nodes)),
+                since_s=since_s,
+                took_s=max(0.0, min(slowest.resumed_s, time.time()) - since_s),
+                usual_s=usual_s + blocked_s,
+                has_resumed=slowest.resumed_s < math.inf,
+                slowest_activity=slowest.text,
+            )
+
         def is_over(seen: Observations) -> bool:
             nonlocal slowest, next_look_s
             if time.time() < next_look_s:
@@ -70,6 +81,8 @@ class RecoveryWait:
             next_look_s = time.time() + min(_LONGEST_LOOK_INTERVAL_S, (time.time() - since_s) / 20)
             activities = [*activities_since(seen, work, since_s), *self._processing(since_s)]
             slowest = max(activities, key=lambda each: (each.resumed_s, each.is_due), default=Activity("work", since_s))
+            if time.time() > since_s + thresholds.STUCK_S + usual_s:
+                self._watch.course.overdue_recovery = recovery_so_far()
             # Each partition needs a moment to get new records.
             has_resumed = slowest.resumed_s < math.inf and time.time() > since_s + thresholds.SAMPLE_S
             return has_resumed or self._obstacle(seen, since_s) is not None
@@ -77,21 +90,14 @@ class RecoveryWait:
         self._watch.wait_unblocked(
             is_over, timeout_s=thresholds.RECOVERY_LIMIT_S + usual_s, doing=lambda: f"waiting for the application to {slowest.text}"
         )
+        self._watch.course.overdue_recovery = None
         has_resumed = slowest.resumed_s < math.inf
         with self._watch.now() as seen:
             reason = None if has_resumed else self._obstacle(seen, since_s) or self._doubt(slowest, since_s)
             blocked_s = max(0.0, blocked_until_s(seen, time.time()) - since_s)
         if reason is not None:
             raise NotMeasured(reason)
-        recovery = Recovery(
-            fault_s=fault_s,
-            absent_nodes=tuple(sorted(absent_nodes)),
-            since_s=since_s,
-            took_s=max(0.0, min(slowest.resumed_s, time.time()) - since_s),
-            usual_s=usual_s + blocked_s,
-            has_resumed=has_resumed,
-            slowest_activity=slowest.text,
-        )
+        recovery = recovery_so_far(blocked_s=blocked_s)
         self.recoveries.append(recovery)
         return recovery
 

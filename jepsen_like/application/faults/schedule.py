@@ -8,10 +8,11 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol
 
 import attrs
 
+from jepsen_like.application.faults.trials import Trial
 from jepsen_like.application.observations import FaultSpan
 from jepsen_like.application.running.watch import Watch
 from jepsen_like.chaos.nemesis import Nemesis, save_plan
@@ -22,6 +23,10 @@ from raftkafka.cluster.faults.active_fault import ActiveFault, FaultRecord
 from raftkafka.cluster.faults.plans import Step
 from raftkafka.cluster.nodes import Nodes
 from raftkafka.faults.kinds import MOMENTS
+
+_BETWEEN_INTERRUPTIONS_S = 5.0
+_BEGINNING_S = 0.1
+"""A fault whose time has come shows as active within this time."""
 
 
 class _Clock:
@@ -35,6 +40,38 @@ class _Clock:
 
     def nemesis(self, fault: str, value: Mapping[str, Any]) -> None:
         pass
+
+
+class _PlanClock:
+    """The time since the start of one plan, without the periods in which it was held."""
+
+    def __init__(self) -> None:
+        self._start_s = time.monotonic()
+        self._held_at_s: float | None = None
+        self._lock = threading.Lock()
+
+    def elapsed_s(self) -> float:
+        with self._lock:
+            return (self._held_at_s or time.monotonic()) - self._start_s
+
+    @contextlib.contextmanager
+    def held(self) -> Iterator[None]:
+        self._held_at_s = held_at_s = time.monotonic()
+        try:
+            yield
+        finally:
+            with self._lock:
+                self._start_s += time.monotonic() - held_at_s
+                self._held_at_s = None
+
+
+class Interruption(Protocol):
+    """Work that postpones the rest of a plan."""
+
+    @property
+    def is_due(self) -> bool: ...
+
+    def run(self) -> None: ...
 
 
 class HeldFault:
@@ -70,11 +107,12 @@ class FaultSchedule:
 
     def __init__(self, cluster: Nodes, actions: Mapping[str, Callable[[ActiveFault], None]], watch: Watch) -> None:
         self._watch = watch
-        self._clock = _Clock(watch.course.start_s)
+        self.attempts: list[tuple[float, Trial]] = []
+        """The trials so far, each with the time at which an attempt began."""
         self._began_s = time.time()
         self._stop = threading.Event()
         # One nemesis numbers all faults. The number names a fault's counter file, so two faults must never share it.
-        self._nemesis = Nemesis(cluster=cluster, plan=(), recording=self._clock, stop=self._stop, actions=actions)
+        self._nemesis = Nemesis(cluster=cluster, plan=(), recording=_Clock(watch.course.start_s), stop=self._stop, actions=actions)
         self._threads: list[threading.Thread] = []
         self._shown_count = 0
 
@@ -92,28 +130,59 @@ class FaultSchedule:
         """Returns the progress line for the active faults."""
         return f"active: {self._nemesis.active_fault or 'no fault'}"
 
-    def follow(self, plan: Sequence[Step], *, time_s: float = 0.0, completes: bool = True) -> list[FaultSpan]:
-        """Follows a plan whose times count from now for `time_s`, and to its end if it `completes`. Returns the faults that have begun.
+    @property
+    def records(self) -> Sequence[FaultRecord]:
+        """The faults that have begun."""
+        return self._nemesis.records
 
-        Raises `ChaosError` and `ApplicationEnded`.
+    @property
+    def is_idle(self) -> bool:
+        """Whether no fault is active, and the cluster has recovered from all of them."""
+        return not self._nemesis.faults
+
+    def spans(self) -> list[FaultSpan]:
+        """Returns the faults so far, including the active ones."""
+        return sorted(map(_span_of, list(self._nemesis.records)), key=lambda fault: fault.at_s)
+
+    def follow(self, plan: Sequence[Step], *, time_s: float = 0.0, completes: bool = True, between: Interruption | None = None) -> None:
+        """Follows a plan whose times count from now for `time_s`, and to its end if it `completes`.
+
+        `between` runs when it is due and no fault is active. Raises `ChaosError` and `ApplicationEnded`.
         """
-        until_s = time.monotonic() + time_s
-        earlier_count = len(self._nemesis.records)
-        thread = self._start(plan)
+        clock = _PlanClock()
+        thread = self._start(plan, clock)
+        # Work that is always due must not keep the plan from advancing.
+        next_interruption_s = 0.0
+        interrupted_count = 0
 
         def is_over() -> bool:
-            is_complete = not thread.is_alive()
-            self._show_progress()
-            return (is_complete or not completes) and time.monotonic() >= until_s
+            return (not thread.is_alive() or not completes) and clock.elapsed_s() >= time_s
 
-        self._watch.wait(is_over, timeout_s=math.inf, doing=self.describe_active)
-        return self._note_faults()[earlier_count:]
+        def may_interrupt() -> bool:
+            has_advanced = clock.elapsed_s() >= next_interruption_s or len(self.records) > interrupted_count
+            return between is not None and between.is_due and has_advanced and self.is_idle and thread.is_alive()
+
+        self._watch.on_poll.append(self._show_progress)
+        try:
+            while not is_over():
+                self._watch.wait(lambda: is_over() or may_interrupt(), timeout_s=math.inf, doing=self.describe_active)
+                if between is not None and may_interrupt():
+                    with clock.held():
+                        time.sleep(_BEGINNING_S)
+                        if self.is_idle:
+                            between.run()
+                            next_interruption_s = clock.elapsed_s() + _BETWEEN_INTERRUPTIONS_S
+                            interrupted_count = len(self.records)
+        finally:
+            self._watch.on_poll.remove(self._show_progress)
+        self._show_progress()
+        self._note_faults()
 
     @contextlib.contextmanager
     def holding(self, step: Step) -> Iterator[HeldFault]:
         """Injects a fault for the duration of the block, and then waits until it is over. After an exception, `heal` ends it."""
         index = len(self._nemesis.records)
-        held = HeldFault(self._nemesis, self._start([attrs.evolve(step, duration_s=math.inf)]), index=index)
+        held = HeldFault(self._nemesis, self._start([attrs.evolve(step, duration_s=math.inf)], _PlanClock()), index=index)
 
         def is_over() -> bool:
             held.end()  # The fault may begin only now.
@@ -148,9 +217,8 @@ class FaultSchedule:
         write_atomically(directory / "faults.txt", "".join(f"{printable(text)}\n" for text in self._nemesis.log))
         save_plan(directory, self._nemesis.records, start_s=self._began_s)
 
-    def _start(self, plan: Sequence[Step]) -> threading.Thread:
-        steps = [attrs.evolve(step, at_s=self._clock.elapsed_s() + step.at_s) for step in plan]
-        thread = threading.Thread(target=self._nemesis.execute, args=(steps,), name="nemesis", daemon=True)
+    def _start(self, plan: Sequence[Step], clock: _PlanClock) -> threading.Thread:
+        thread = threading.Thread(target=self._nemesis.execute, args=(plan, clock.elapsed_s), name="nemesis", daemon=True)
         thread.start()
         self._threads.append(thread)
         return thread
@@ -163,11 +231,9 @@ class FaultSchedule:
         if (error := self._nemesis.error) is not None:
             raise ChaosError(f"the fault injection failed with {error!r}") from error
 
-    def _note_faults(self) -> list[FaultSpan]:
-        faults = sorted(map(_span_of, self._nemesis.records), key=lambda fault: fault.at_s)
-        self._watch.course.faults = faults
+    def _note_faults(self) -> None:
+        self._watch.course.faults = self.spans()
         self._watch.course.skipped_faults = self._nemesis.skipped
-        return faults
 
 
 def _span_of(record: FaultRecord) -> FaultSpan:

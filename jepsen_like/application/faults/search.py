@@ -20,18 +20,16 @@ from jepsen_like.application.faults.broker_plan import BALANCING_KEY, BrokerPlan
 from jepsen_like.application.faults.instance_plan import DOWN_S, InstancePlan, outage_s_of
 from jepsen_like.application.faults.leadership_plan import LeadershipPlan, RoundOptions
 from jepsen_like.application.faults.recovery import FEW_INPUTS
-from jepsen_like.application.faults.schedule import FaultSchedule
-from jepsen_like.application.faults.trial_runner import NotWorking, TrialRunner
+from jepsen_like.application.faults.trial_runner import TrialRunner
 from jepsen_like.application.faults.trials import Trial, step_of
 from jepsen_like.application.findings import counted, fault_during
 from jepsen_like.application.measuring.measurements import Measurements
-from jepsen_like.application.processes.instances import Instances
 from jepsen_like.application.running.flow import Flow
 from jepsen_like.application.running.watch import ApplicationEnded, Watch
 from jepsen_like.application.settings import Application
-from jepsen_like.application.verdict import Ending
 from jepsen_like.chaos.options import Options
 from raftkafka.cluster.faults.command import failover_s
+from raftkafka.cluster.faults.plans import plan_length_s
 from raftkafka.cluster.node_files import settings_of
 from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.racks import RACK_KEY
@@ -43,12 +41,15 @@ WAITS_FOR_COMMITS = 4
 """About this many of the faults wait for a commit."""
 USUAL_BROKER_FAULTS_S = 210.0
 """What the faults of the brokers take without `--time`."""
+USUAL_TRIAL_S = 15.0
 MIN_LINES_FOR_THE_ROUND = 200
 """A shorter input file is spent on the essential faults, because it would leave seconds between two inputs."""
 
 
 def expected_duration_s(application: Application, options: Options, measured: Measurements) -> float:
     """Returns an estimate of how long the faults take, over which the run spreads an input file."""
+    if trials := {step.trial for step in options.script if step.trial is not None}:
+        return USUAL_TRIAL_S * sum(trial.times for trial in trials) + plan_length_s(options.script)
     line_count = len(application.input.records) if application.input else 0
     is_too_short_for_the_round = 0 < line_count < MIN_LINES_FOR_THE_ROUND
     has_whole_round = not (application.has_own_faults or application.has_time_limit or is_too_short_for_the_round)
@@ -61,26 +62,24 @@ def expected_duration_s(application: Application, options: Options, measured: Me
 
 
 class Search:
-    """Injects the default faults through the schedule."""
+    """Injects the default faults through the runner."""
 
     def __init__(
         self,
         application: Application,
         options: Options,
         cluster: Nodes,
-        instances: Instances,
+        runner: TrialRunner,
         *,
-        schedule: FaultSchedule,
         watch: Watch,
         flow: Flow | None,
     ) -> None:
         self._application = application
         self._options = options
         self._failover_s = failover_s(cluster.layout)
-        self._schedule = schedule
         self._watch = watch
         self._flow = flow
-        self._runner = TrialRunner(cluster, instances, schedule=schedule, watch=watch, flow=flow)
+        self._runner = runner
         self._racks = {settings_of(node).get(RACK_KEY, "") for node in cluster.layout.nodes}
         self._round_purposes = ["any leadership fault"]
         """The faults of the first round."""
@@ -88,12 +87,12 @@ class Search:
         self._has_tried_essentials = False
         if BALANCING_KEY not in options.settings:
             self._runner.untested.append(
-                f"Automatic leader balancing, because its elections would cure a stuck client. To keep it off with --plan, add "
+                f"Automatic leader balancing, because its elections would cure a stuck client. To keep it off with faults.plan, add "
                 f"--set {BALANCING_KEY}=false."
             )
 
-    def run(self, ending: Ending) -> None:
-        """Injects all faults, and adds to `ending` what they could not test. Raises `ApplicationEnded`."""
+    def run(self) -> None:
+        """Injects all faults, and tells the runner what they could not test. Raises `ApplicationEnded` and the runner's errors."""
         try:
             if self._application.may_crash:
                 self._test_instances()
@@ -106,16 +105,10 @@ class Search:
                     "The application ended before the run had injected its essential faults. Let it work until SIGTERM."
                 )
             raise
-        except NotWorking as error:
-            self._schedule.note(f"no further faults: {error}")
-            self._runner.unmet.append(f"The remaining faults were not injected, because {error}.")
         finally:
-            ending.unmet += self._runner.unmet
             skipped = [purpose for purpose in self._round_purposes if purpose not in self._runner.tried_purposes]
             if skipped:
                 self._runner.untested.append(f"These faults of the brokers, because {self._skipping_reason}: {'; '.join(skipped)}.")
-            ending.untested += dict.fromkeys(self._runner.untested)
-            ending.recoveries += self._runner.recoveries
 
     def _test_instances(self) -> None:
         outage_s = outage_s_of(self._options.seed, self._application.outage_s)

@@ -4,24 +4,26 @@ from __future__ import annotations
 
 import contextlib
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 import attrs
 
 from jepsen_like.application import activity
 from jepsen_like.application.checks.effects import Effects, has_outlived
 from jepsen_like.application.checks.recoveries import Recovery
+from jepsen_like.application.faults.fail_fast import FailFast
 from jepsen_like.application.faults.followers import serving_follower
-from jepsen_like.application.faults.holds import Holds
+from jepsen_like.application.faults.holds import Holds, NoSpareBroker
 from jepsen_like.application.faults.recovery import NotMeasured, RecoveryWait
 from jepsen_like.application.faults.schedule import FaultSchedule
-from jepsen_like.application.faults.trials import Duration, Trial
+from jepsen_like.application.faults.trials import Duration, Trial, must_come_at_its_moment
 from jepsen_like.application.findings import counted
 from jepsen_like.application.logs import Logs
 from jepsen_like.application.observations import End, FaultSpan, Observations, Process, Send
 from jepsen_like.application.processes.instances import Instances
 from jepsen_like.application.running.flow import Flow
 from jepsen_like.application.running.watch import Watch
+from jepsen_like.application.verdict import Ending
 from raftkafka.cluster.faults.plans import Step
 from raftkafka.cluster.nodes import Nodes
 
@@ -37,7 +39,9 @@ class NotWorking(Exception):
 class TrialRunner:
     """Collects the recoveries, and what the trials could not test."""
 
-    def __init__(self, cluster: Nodes, instances: Instances, *, schedule: FaultSchedule, watch: Watch, flow: Flow | None) -> None:
+    def __init__(
+        self, cluster: Nodes, instances: Instances, *, schedule: FaultSchedule, watch: Watch, flow: Flow | None, fail_fast: FailFast | None
+    ) -> None:
         self.unmet: list[str] = []
         self.untested: list[str] = []
         self.are_instances_reachable = True
@@ -48,6 +52,7 @@ class TrialRunner:
         self._schedule = schedule
         self._watch = watch
         self._flow = flow
+        self._fail_fast = fail_fast
         self._recovery = RecoveryWait(watch, flow)
         self.recoveries = self._recovery.recoveries
         self._holds = Holds(cluster, schedule=schedule, watch=watch, recovery=self._recovery)
@@ -57,14 +62,29 @@ class TrialRunner:
         self._given_up: set[Process] = set()
         """The processes that have not come back to work, and for which no further fault waits."""
 
+    @contextlib.contextmanager
+    def reporting_to(self, ending: Ending) -> Iterator[None]:
+        """Ends the block if the application has stopped working. However it ends, the results of its trials are added to `ending`."""
+        try:
+            yield
+        except NotWorking as error:
+            self._schedule.note(f"no further faults: {error}")
+            self.unmet.append(f"The remaining faults were not injected, because {error}.")
+        finally:
+            ending.unmet += dict.fromkeys(self.unmet)
+            ending.untested += dict.fromkeys(self.untested)
+            ending.recoveries += self.recoveries
+
     def run(self, trial: Trial) -> None:
-        """Injects a trial until it lands, or until its attempts are used up."""
+        """Injects a trial until it lands, or until its attempts are used up. Raises `NotWorking` and `FailedFast`."""
         for attempt in range(trial.attempts):
             if attempt:
                 self._schedule.note(f"{trial.purpose} has missed, and is repeated")
             self.await_work(trial.purpose)
             if trial.awaits_recovery and not self._has_recovered:
-                self._await_recovery()
+                self._await_recovery(trial)
+            if self._fail_fast is not None:
+                self._fail_fast.run()
             self.tried_purposes.add(trial.purpose)  # From here on, another text says why it was not tested.
             steps = [attrs.evolve(step, seed=step.seed + attempt) for step in trial.steps]
             if trial.aims_at_serving_follower:
@@ -74,7 +94,7 @@ class TrialRunner:
             with self._instances.allowed_to_fail() if trial.allows_exits else contextlib.nullcontext():
                 faults = self._inject(trial, steps)
                 if trial.awaits_recovery and faults:
-                    self._await_recovery()
+                    self._await_recovery(trial)
                 else:
                     self._watch.sleep(QUIET_S, doing="active: no fault")
             with self._watch.now() as live:
@@ -105,6 +125,7 @@ class TrialRunner:
     def _inject(self, trial: Trial, steps: Sequence[Step]) -> Sequence[FaultSpan]:
         """Injects one attempt, and returns the faults that have begun. Raises `NotWorking`."""
         earlier_count = len(self._watch.course.faults)
+        self._schedule.attempts.append((time.time(), trial))
         recovery = None
         match trial.duration:
             case Duration.FIXED:
@@ -115,12 +136,12 @@ class TrialRunner:
                 try:
                     recovery = self._holds.keep_broker_away(steps[0], needs_commits=trial.needs_commits)
                 except NotMeasured as error:
-                    self.untested.append(f"Whether the application works while a broker stays away, because {error}.")
+                    self._note_unmeasured(trial, "whether the application works while a broker stays away", error)
             case Duration.UNTIL_ADAPTED:
                 try:
                     recovery = self._holds.keep_until_adapted(steps[0])
                 except NotMeasured as error:
-                    self.untested.append(f"Whether the application works after {trial.purpose}, because {error}.")
+                    self._note_unmeasured(trial, f"whether the application works after {trial.purpose}", error)
         faults = self._watch.course.faults[earlier_count:]
         self._last_fault_end_s = time.time()
         self._has_recovered = False
@@ -131,7 +152,7 @@ class TrialRunner:
             self._require_resumed(recovery)
         return faults
 
-    def _await_recovery(self) -> None:
+    def _await_recovery(self, trial: Trial) -> None:
         """Waits until the application has resumed all its work on the healthy cluster. Raises `NotWorking`."""
         broker_faults = [fault for fault in self._watch.course.faults if fault.instance is None]
         faults = broker_faults or self._watch.course.faults
@@ -142,7 +163,14 @@ class TrialRunner:
         try:
             self._require_resumed(self._recovery.measure(fault_s=max(faults, key=lambda fault: fault.until_s).at_s))
         except NotMeasured as error:
-            self.untested.append(f"The recovery from some faults of the brokers, because {error}.")
+            self._note_unmeasured(trial, "the recovery from some faults of the brokers", error)
+
+    def _note_unmeasured(self, trial: Trial, what: str, error: NotMeasured) -> None:
+        """Notes a recovery that the run could not judge. The end of a fault may cure a stall, so a plan's trial cannot pass then."""
+        if trial.is_from_plan and not isinstance(error, NoSpareBroker):
+            self.unmet.append(f"The run could not test {what}, because {error}.")
+        else:
+            self.untested.append(f"{what[0].upper()}{what[1:]}, because {error}.")
 
     def _require_resumed(self, recovery: Recovery) -> None:
         """Raises `NotWorking` if a recovery has not happened."""
@@ -192,6 +220,9 @@ def has_worked_since(seen: Observations, begin_s: float) -> bool:
 
 def has_landed(seen: Observations, trial: Trial, faults: Sequence[FaultSpan]) -> bool:
     """Whether one of a trial's faults came at its moment, and hit a working client."""
+    needed_count = sum(map(must_come_at_its_moment, (*trial.steps, *trial.meanwhile)))
+    if trial.is_from_plan and sum(not fault.missed for fault in faults) < needed_count:
+        return False
     effects = Effects(seen)
     for fault in faults:
         if fault.missed or not effects.clients_hit_by(fault):

@@ -19,15 +19,15 @@ MAX_ATTEMPTS = 3
 
 
 class Duration(enum.Enum):
-    """What ends the fault of a trial."""
+    """What ends the fault of a trial. The values are the words of a plan's trial line."""
 
-    FIXED = enum.auto()
+    FIXED = ""
     """The durations of its steps."""
-    UNTIL_RECOVERED = enum.auto()
+    UNTIL_RECOVERED = "until-recovered"
     """Its broker stays away until the application works without it. A cluster that cannot spare a broker uses the step's duration."""
-    UNTIL_ADAPTED = enum.auto()
+    UNTIL_ADAPTED = "until-adapted"
     """The change that its step makes stays until the application works with it."""
-    FROM_EFFECT = enum.auto()
+    FROM_EFFECT = "from-effect"
     """Its step's duration counts from when the fault has taken effect, such as when a partition has lost its leader."""
 
 
@@ -45,6 +45,8 @@ class Trial:
     """Whether it has landed only if a Produce request arrived at one of its nodes."""
     needs_loss: bool = False
     """Whether it has landed only if a new leader lacks a record that was sent without acks=all, provided that there is a new leader."""
+    is_from_plan: bool = False
+    """Whether it must prove a fix: each of its faults must come at its moment, and the run must be able to measure its recovery."""
     duration: Duration = Duration.FIXED
     meanwhile: Sequence[Step] = ()
     """The faults that happen while a trial with `Duration.FROM_EFFECT` is in effect."""
@@ -106,3 +108,8 @@ def _sends_at_work(seen: Observations) -> list[Send]:
 def step_of(text: str, rng: Random, *, duration_s: float, at_s: float = 0.0) -> Step:
     """Returns a step that begins `at_s` after the start of its trial."""
     return Step(at_s=at_s, duration_s=duration_s, fault=parse_fault(text, Runtime.APPLICATION), seed=rng.randrange(1 << 32), lane=None)
+
+
+def must_come_at_its_moment(step: Step) -> bool:
+    """The moment `unacknowledged` is itself a bug, so it never comes in an application that has been fixed."""
+    return step.fault.requests.at != "unacknowledged"

@@ -77,7 +77,7 @@ class Baseline:
         if flow is not None and flow.input.topic is None:
             self._begin_input(flow, timeout_s)
         if not watch.wait_for(activity.has_begun, timeout_s=timeout_s, doing="waiting for the application to produce or fetch"):
-            raise SetupFailed(Symptom.NO_REQUEST, NO_REQUEST_TEXT)
+            raise SetupFailed(Symptom.NO_REQUEST, f"{NO_REQUEST_TEXT} The run waited for {timeout_s:g} s.")
         if flow is not None and flow.input.topic is not None:
             self._begin_input(flow, timeout_s)
         if not watch.wait_for(activity.has_moved, timeout_s=self._patience_s, doing="waiting for the application's first records"):

@@ -31,6 +31,8 @@ class CommandReader:
         """How the latest run of the command failed. Failures are normal while the application starts or is down."""
         self.first_seen_s: dict[str, float] = {}
         """When each id was first printed, even if it has disappeared since."""
+        self.read_s = 0.0
+        """When the latest successful run of the command began."""
         self._start = start
         self._finder = finder
         self._file = file
@@ -57,9 +59,11 @@ class CommandReader:
 
     def read(self) -> None:
         """Runs the command once, and keeps what it prints unless it fails."""
+        began_s = time.time()
         printed = self._run(self._finder)
         if printed is not None:
             self._appearances = printed
+            self.read_s = began_s
 
     def read_after_shutdown(self) -> None:
         """Runs the command once more, because the application may have written its last records when it got SIGTERM.

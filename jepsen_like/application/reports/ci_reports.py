@@ -18,6 +18,7 @@ from jepsen_like.application.measuring.measurements import Measurements
 from jepsen_like.application.observations import FaultSpan
 from jepsen_like.application.reports.report import Report, client_facts
 from jepsen_like.application.reports.text_report import finding_text, setup_log_lines
+from jepsen_like.application.short_plans import ShortPlan
 from jepsen_like.application.verdict import LIMITS, Result
 from raftkafka.base.printable import printable
 
@@ -105,6 +106,7 @@ def _finding(report: Report, finding: Finding) -> dict[str, Any]:
         "kind": finding.kind.name,
         "severity": finding.kind.severity.value,
         "cause": finding.kind.cause or None,
+        "backlog": finding.kind.is_backlog,
         "allowed": bool(finding.allowed_by),
         "client_id": identity.client_id if identity else None,
         "instance": identity.instance if identity else None,
@@ -114,6 +116,18 @@ def _finding(report: Report, finding: Finding) -> dict[str, Any]:
         "example": finding.example,
         "timeline": [{"at_s": _since_start(report, at_s), "event": text} for at_s, text in finding.timeline],
         "advice": {"text": finding.kind.advice, **lines},
+        "short_plan": _short_plan(report.short_plan(finding)),
+    }
+
+
+def _short_plan(plan: ShortPlan | None) -> dict[str, Any] | None:
+    if plan is None:
+        return None
+    return {
+        "file": plan.file,
+        "command": plan.command,
+        "tries": plan.experiment.tries if plan.experiment else 0,
+        "reproduced": plan.experiment.reproduced if plan.experiment else 0,
     }
 
 

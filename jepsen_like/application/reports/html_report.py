@@ -20,10 +20,11 @@ def report_page(report: Report) -> str:
     parts = [
         f"<h1>Chaos test of an application</h1><p class=quiet>{escaped(report.version)}</p>",
         banner(result, result.capitalize(), verdict.reason),
-        _summary(report),
         _setup_problem(report),
+        _finding(report, verdict.errors[0]) if verdict.errors else "",
         activity_chart(report),
-        labelled(report.coverage_lines()),
+        _summary(report),
+        "<h2>Coverage</h2>" + labelled(report.coverage_lines()),
         *_application(report),
         *(_client(report, section) for section in verdict.clients),
         f"<h2>What a broker cannot know</h2><ul>{_list_items(LIMITS)}</ul>",
@@ -39,7 +40,8 @@ def _summary(report: Report) -> str:
     for number, finding in enumerate(report.verdict.findings):
         text = f"{finding.client or 'application'}: {finding.summary}"
         links.append(f'<li>{finding.label}: <a href="#finding-{number}">{escaped(text)}</a>')
-    return f"<ul>{''.join(links)}{_list_items(report.verdict.doubts)}</ul>"
+    items = "".join(links) + _list_items(report.verdict.doubts)
+    return f"<h2>Findings</h2><ul>{items}</ul>" if items else ""
 
 
 def _setup_problem(report: Report) -> str:
@@ -53,17 +55,13 @@ def _application(report: Report) -> list[str]:
     """Returns the parts of the section on the whole application: its facts, the faults, and the findings that concern no single client."""
     facts = [(name.capitalize(), value) for name, value in report.facts.items()]
     parts = ["<h2>Application</h2>", labelled(facts), labelled(report.fault_lines())]
-    for finding in report.verdict.findings:
-        if finding.client is None:
-            parts.append(_finding(report, finding))
-    return parts
+    return parts + _further_findings(report, [finding for finding in report.verdict.findings if finding.client is None])
 
 
 def _client(report: Report, section: ClientSection) -> str:
     """Returns the section on one client: its settings, its findings and its stalls."""
     parts = [f"<h2>Client {escaped(section.client)}</h2>", labelled(client_facts(section))]
-    for finding in section.findings:
-        parts.append(_finding(report, finding))
+    parts += _further_findings(report, section.findings)
     if not section.findings:
         parts.append("<p>No findings.</p>")
     if section.stalls:
@@ -72,12 +70,20 @@ def _client(report: Report, section: ClientSection) -> str:
     return "".join(parts)
 
 
+def _further_findings(report: Report, findings: Iterable[Finding]) -> list[str]:
+    """Returns the findings except the first error, with which the page begins."""
+    return [_finding(report, finding) for finding in findings if finding not in report.verdict.errors[:1]]
+
+
 def _finding(report: Report, finding: Finding) -> str:
+    plan = report.short_plan(finding)
+    short_plan = "" if plan is None else "<p>This command runs its short plan:</p>" + preformatted([plan.command])
+    subject = "" if finding.client is None else f"{finding.client}: "
     number = report.verdict.findings.index(finding)
     return (
         f'<div class="finding {finding.label}" id="finding-{number}">'
-        f"<h3>{finding.label.capitalize()}: {escaped(finding.summary)} <span class=quiet>({finding.kind.name})</span></h3>"
-        f"{labelled(report.details(finding))}</div>"
+        f"<h3>{finding.label.capitalize()}: {escaped(subject + finding.summary)} <span class=quiet>({finding.kind.title})</span></h3>"
+        f"{labelled(report.details(finding))}{short_plan}</div>"
     )
 
 

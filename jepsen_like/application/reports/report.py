@@ -8,8 +8,9 @@ import attrs
 
 from jepsen_like.application.client_sections import ClientSection
 from jepsen_like.application.findings import Finding, counted
-from jepsen_like.application.libraries import LIBRARIES, settings_for
+from jepsen_like.application.libraries import lines_for
 from jepsen_like.application.observations import FaultSpan
+from jepsen_like.application.short_plans import Faults, ShortPlan
 from jepsen_like.application.verdict import Verdict
 
 MAX_FAULTS_SHOWN = 3
@@ -29,32 +30,51 @@ class Report:
     files: Sequence[str] = ()
     was_interrupted: bool = False
     shortcuts: Sequence[str] = ()
+    wrapper: str | None = None
+    """The program that calls the client library for the user, if one was recognized."""
+    all_faults: Faults = ()
+    short_plans: Sequence[ShortPlan] = ()
+    """One for each of the verdict's errors."""
+
+    def short_plan(self, finding: Finding) -> ShortPlan | None:
+        return next((plan for error, plan in zip(self.verdict.errors, self.short_plans, strict=False) if error is finding), None)
 
     def setup_lines(self) -> list[tuple[str, str]]:
         """Returns the labelled lines that explain a problem before the first fault, apart from the end of its log."""
         problem = self.verdict.setup_problem
         if problem is None:
             return []
-        return [("Problem", problem.text), *([("Advice", problem.advice)] if problem.advice else [])]
+        lines = [("Problem", problem.text), ("Last error", problem.last_error), ("Advice", problem.advice)]
+        return [(label, text) for label, text in lines if text]
+
+    def heading(self, finding: Finding) -> str:
+        return f"{finding.label.upper()} {finding.kind.title}: {finding.summary}"
 
     def fault_text(self, fault: FaultSpan) -> str:
         return f"{fault.kind} at {fault.at_s - self.verdict.start_s:.1f} s ({fault.text})"
 
     def details(self, finding: Finding) -> list[tuple[str, str]]:
         """Returns the labelled lines that explain a finding."""
-        kind, causes = finding.kind, []
-        for fault, count in finding.faults[:MAX_FAULTS_SHOWN]:
-            share = f": {counted(count, kind.unit)}" if len(finding.faults) > 1 else ""
-            causes.append(("Fault", (self.fault_text(fault) if fault else kind.without_fault) + share))
-        if len(finding.faults) > MAX_FAULTS_SHOWN:
-            causes.append(("Fault", f"and {len(finding.faults) - MAX_FAULTS_SHOWN} more, which report.json lists"))
+        kind = finding.kind
+        causes = self._cause_lines(finding)
         events = [(f"{at_s - self.verdict.start_s:.3f} s", text) for at_s, text in finding.timeline]
-        settings = settings_for(kind.remedy)
-        advice = [("Advice", kind.advice), *((LIBRARIES[each], settings[each]) for each in self.libraries(finding) if each in settings)]
+        advice = [("Advice", kind.advice), *lines_for(kind.remedy, self.libraries(finding), wrapper=self.wrapper)]
         allowed = [("Allowed", f"by {finding.allowed_by}")] if finding.allowed_by else []
         if finding.client is None and not allowed and any(name == kind.name for name, _ in self.verdict.criteria.allowed):
             allowed = [("Not allowed", f"This finding belongs to the whole application, not to a client id. Use --allow {kind.name}.")]
         return [*causes, ("Example", finding.example), *events, *advice, *allowed]
+
+    def _cause_lines(self, finding: Finding) -> list[tuple[str, str]]:
+        """Returns the faults after which a finding began. Only an experiment makes the report speak of a cause."""
+        kind = finding.kind
+        lines = []
+        for fault, count in finding.faults[:MAX_FAULTS_SHOWN]:
+            share = f": {counted(count, kind.unit or 'time')}" if len(finding.faults) > 1 else ""
+            lines.append(("Began after", self.fault_text(fault) + share) if fault else ("Fault", kind.without_fault + share))
+        if len(finding.faults) > MAX_FAULTS_SHOWN:
+            lines.append(("Began after", f"{counted(len(finding.faults) - MAX_FAULTS_SHOWN, 'further fault')}, which report.json lists"))
+        plan = self.short_plan(finding)
+        return [*lines, *(_experiment_lines(plan) if plan else ())]
 
     def libraries(self, finding: Finding) -> Sequence[str]:
         """Returns the libraries whose settings a finding's advice shows."""
@@ -104,6 +124,23 @@ class Report:
             )
             for each in section.stalls
         ]
+
+
+def _experiment_lines(plan: ShortPlan) -> list[tuple[str, str]]:
+    experiment = plan.experiment
+    if experiment is None:
+        return []
+    if not experiment.reproduced:
+        return [("Experiment", f"No plan reproduced the error, so its cause is unknown. The short plan had {experiment.tries} tries.")]
+    share = f"{experiment.reproduced} of {experiment.tries} tries"
+    if not plan.faults:
+        return [("Experiment", f"No fault is needed. The error occurred in {share} without faults.")]
+    texts = "; ".join(fault.text for fault in plan.faults[:MAX_FAULTS_SHOWN])
+    if len(plan.faults) > MAX_FAULTS_SHOWN:
+        texts += f"; and {len(plan.faults) - MAX_FAULTS_SHOWN} more"
+    if experiment.needs_faults:
+        return [("Cause", f"{texts}. That alone reproduced the error in {share}, and a try without faults passed.")]
+    return [("Experiment", f"{texts}. That alone reproduced the error in {share}.")]
 
 
 def client_facts(section: ClientSection) -> list[tuple[str, str]]:

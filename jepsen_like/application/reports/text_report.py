@@ -1,4 +1,4 @@
-"""Renders `report.txt`, which the command also prints."""
+"""Renders `report.txt`, which the command prints with `--verbose`."""
 
 from __future__ import annotations
 
@@ -25,9 +25,9 @@ def report_text(report: Report) -> str:
     if report.verdict.setup_problem is None:
         lines += _limits_and_coverage(report)
     else:
-        lines += ["", "Setup problem", *_labelled(report.setup_lines(), indent=2)]
+        lines += ["", "Setup problem", *labelled_lines(report.setup_lines(), indent=2)]
         lines += (f"  {line}" for line in setup_log_lines(report))
-    lines += ["", f"Repeat it with: {report.command}", "", *_verdict(report)]
+    lines += ["", f"Repeat it with: {report.command}", "", *verdict_lines(report)]
     return "".join(f"{printable(line)}\n" for line in lines)
 
 
@@ -46,14 +46,14 @@ def finding_text(report: Report, finding: Finding) -> str:
 
 def _application(report: Report) -> Iterator[str]:
     yield "Application"
-    yield from _labelled([(name.capitalize(), value) for name, value in report.facts.items()], indent=2)
-    yield from _labelled(report.fault_lines(), indent=2)
+    yield from labelled_lines([(name.capitalize(), value) for name, value in report.facts.items()], indent=2)
+    yield from labelled_lines(report.fault_lines(), indent=2)
     yield from _findings(report, [finding for finding in report.verdict.findings if finding.client is None])
 
 
 def _client(report: Report, section: ClientSection) -> Iterator[str]:
     yield from ("", f"Client {section.client}")
-    yield from _labelled(client_facts(section), indent=2)
+    yield from labelled_lines(client_facts(section), indent=2)
     yield from _findings(report, section.findings)
     if section.stalls:
         yield from ("", "  Longest stall after each leader change")
@@ -65,10 +65,11 @@ def _limits_and_coverage(report: Report) -> Iterator[str]:
     for limit in LIMITS:
         yield from textwrap.wrap(limit, WIDTH, initial_indent="  - ", subsequent_indent="    ")
     yield from ("", "Coverage")
-    yield from _labelled(report.coverage_lines(), indent=2)
+    yield from labelled_lines(report.coverage_lines(), indent=2)
 
 
-def _verdict(report: Report) -> Iterator[str]:
+def verdict_lines(report: Report) -> Iterator[str]:
+    """Yields the result, and a line for each finding and each doubt."""
     verdict = report.verdict
     yield f"{verdict.result.value.upper()}. {verdict.reason}"
     for finding in verdict.findings:
@@ -79,11 +80,14 @@ def _verdict(report: Report) -> Iterator[str]:
 
 def _findings(report: Report, findings: Iterable[Finding]) -> Iterator[str]:
     for finding in findings:
-        yield from ("", f"  {finding.label.upper()} {finding.kind.name}: {finding.summary}")
-        yield from _labelled(report.details(finding), indent=4)
+        yield from ("", f"  {report.heading(finding)}")
+        yield from labelled_lines(report.details(finding), indent=4)
+        if (plan := report.short_plan(finding)) is not None:
+            yield f"    {'Short plan':<{_LABEL_WIDTH}}{plan.command}"  # A wrapped command could not be copied.
 
 
-def _labelled(lines: Iterable[tuple[str, str]], *, indent: int) -> Iterator[str]:
+def labelled_lines(lines: Iterable[tuple[str, str]], *, indent: int) -> Iterator[str]:
+    """Yields each text after its label, wrapped to the width of the report."""
     for label, text in lines:
         first = " " * indent + f"{label} ".ljust(_LABEL_WIDTH)
         yield from textwrap.wrap(printable(text), WIDTH, initial_indent=first, subsequent_indent=" " * len(first), break_on_hyphens=False)

@@ -8,6 +8,7 @@ from pathlib import Path
 import trio
 
 from jepsen_like.application.faults.broker_plan import BALANCING_KEY, SESSION_TIMEOUT_MS
+from jepsen_like.application.faults.plan_trials import has_trials
 from jepsen_like.application.running.listeners import Listeners, add_listeners
 from jepsen_like.application.settings import Application
 from jepsen_like.chaos.options import ChaosError, InvalidOptions, Options
@@ -31,7 +32,7 @@ def configure_cluster(application: Application, options: Options, *, scratch: Pa
     settings = {
         **({} if options.like_kafka else {"broker.session.timeout.ms": str(SESSION_TIMEOUT_MS)}),
         # An automatic election comes every five minutes, and would cure a stuck client just before the run's limit.
-        **({} if application.has_own_faults else {BALANCING_KEY: "false"}),
+        **({} if application.has_own_faults and not has_trials(options.script) else {BALANCING_KEY: "false"}),
         "num.partitions": "3",
         "min.insync.replicas": str(replicas // 2 + 1),
         "offsets.topic.num.partitions": "4",

@@ -25,10 +25,20 @@ def patience_s(seen: Observations) -> float:
     return max(thresholds.CATCH_UP_S, decided_after_s + thresholds.SETTLE_S)
 
 
-class CatchUp:
-    """The input must have ended."""
+def deadline_s(application: Application, seen: Observations, *, began_s: float, progress_s: float) -> float:
+    """Returns when a wait for late output ends. Unless the user has set a limit, the time counts from the latest progress."""
+    if application.catch_up_s is not None:
+        return began_s + application.catch_up_s
+    waited_s = overdue_after_s(seen) + thresholds.SETTLE_S if application.knows_its_error else patience_s(seen)
+    unblocked_s = max(progress_s, blocked_until_s(seen, time.time()))
+    return min(unblocked_s + waited_s, began_s + thresholds.LONGEST_CATCH_UP_S)
 
-    def __init__(self, application: Application, watch: Watch, flow: Flow | None) -> None:
+
+class CatchUp:
+    """The input must have ended. The inputs that were sent before `awaited_s` have had their whole time already."""
+
+    def __init__(self, application: Application, watch: Watch, flow: Flow | None, *, awaited_s: float = -math.inf) -> None:
+        self._awaited_s = awaited_s
         self._application = application
         self._watch = watch
         self._flow = flow
@@ -47,7 +57,7 @@ class CatchUp:
                 logs = Logs(seen)
                 self._note_progress(seen, logs)
                 work_left = self._work_left(seen, logs)
-                left_s = self._deadline_s(seen) - time.time()
+                left_s = deadline_s(self._application, seen, began_s=self._began_s, progress_s=self._progress_s) - time.time()
             if work_left is None or left_s <= 0:
                 return
             self._watch.sleep(_CHECK_INTERVAL_S, doing=f"catching up for another {left_s:.0f} s at most; {work_left}")
@@ -57,19 +67,15 @@ class CatchUp:
         flow = self._flow
         if flow is None:
             return
-        count = progress.unfinished_count(seen, logs) if flow.outputs is None else len(flow.awaited(seen, logs))
+        if flow.outputs is None:
+            count = progress.unfinished_count(seen, logs)
+        else:
+            count = sum(fed.sent_s >= self._awaited_s for fed in flow.awaited(seen, logs))
         if self._outstanding_count is not None and count < self._outstanding_count:
             self._progress_s = time.time()
             if flow.outputs is not None:
                 self._watch.course.output_grew_s = self._progress_s
         self._outstanding_count = count
-
-    def _deadline_s(self, seen: Observations) -> float:
-        """Returns when the wait ends. Unless the user has set a limit, the time counts from the latest progress."""
-        if self._application.catch_up_s is not None:
-            return self._began_s + self._application.catch_up_s
-        progress_s = max(self._progress_s, blocked_until_s(seen, time.time()))
-        return min(progress_s + patience_s(seen), self._began_s + thresholds.LONGEST_CATCH_UP_S)
 
     def _work_left(self, seen: Observations, logs: Logs) -> str | None:
         """Returns what the run is still waiting for."""
@@ -78,6 +84,8 @@ class CatchUp:
         if self._application.outputs is not None:
             if outstanding_count:
                 return f"{counted(outstanding_count, 'input')} not in the output yet"
+            if self._awaited_s > -math.inf and time.time() <= self._watch.course.output_grew_s + overdue_after_s(seen):
+                return "the output may still grow"  # Until then, the checks call no input lost.
             # The output is complete, so a group that has committed since the faults need not commit the rest.
             backlogs = without_answered_by_output(seen, backlogs)
             backlogs = [backlog for backlog in backlogs if not backlog.is_lag or backlog.since_s < seen.healed_s]

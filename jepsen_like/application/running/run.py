@@ -23,14 +23,17 @@ from jepsen_like.application import activity, kinds
 from jepsen_like.application.analysis import analyze
 from jepsen_like.application.capture_files import LiveCaptures, read_captures
 from jepsen_like.application.coverage import shortcut_texts
+from jepsen_like.application.faults.fail_fast import FailedFast, FailFast
 from jepsen_like.application.faults.instance_faults import InstanceFaults
+from jepsen_like.application.faults.plan_trials import follow_trials, has_trials
 from jepsen_like.application.faults.schedule import FaultSchedule
 from jepsen_like.application.faults.search import Search, expected_duration_s
 from jepsen_like.application.faults.sessions import remove_members
+from jepsen_like.application.faults.trial_runner import TrialRunner
 from jepsen_like.application.inputs.feeder import Feeder
 from jepsen_like.application.inputs.settings import MAX_RECORDS
 from jepsen_like.application.kinds import Severity
-from jepsen_like.application.libraries import frameworks_in_logs
+from jepsen_like.application.libraries import frameworks_in_logs, wrapper_of
 from jepsen_like.application.measuring.baseline import NO_REQUEST_TEXT, Baseline
 from jepsen_like.application.measuring.measurements import Measurements
 from jepsen_like.application.measuring.setup_problems import SetupFailed, Symptom
@@ -44,9 +47,11 @@ from jepsen_like.application.reports.report import Report
 from jepsen_like.application.running.brokers import configure_cluster, create_topics
 from jepsen_like.application.running.catch_up import CatchUp
 from jepsen_like.application.running.flow import Flow
+from jepsen_like.application.running.suspicions import Suspicions
 from jepsen_like.application.running.verify import run_verify
 from jepsen_like.application.running.watch import ApplicationEnded, Watch
 from jepsen_like.application.settings import Application
+from jepsen_like.application.short_plans import Faults, faults_before, planned_faults, write_short_plan
 from jepsen_like.application.thresholds import SETTLE_S
 from jepsen_like.application.verdict import Criteria, Ending
 from jepsen_like.chaos.options import ChaosError, InvalidOptions, Options, checked_plan
@@ -66,31 +71,23 @@ _CANNOT_EXECUTE = (126, 127)
 """The shell's exit codes for a command that is not executable, or not found."""
 
 
-def run_application(application: Application, options: Options) -> tuple[Report, Path]:
+def run_application(application: Application, options: Options, *, is_quiet: bool = False) -> tuple[Report, Path]:
     """Executes a run, and returns its report and the report's directory. Raises `InvalidOptions`."""
     raise_open_file_limit()
     plan = _checked_plan(application, options)
     application = attrs.evolve(application, racks=application.racks[: options.node_count])  # No instance gets a rack without a node.
     scratch = Path(tempfile.mkdtemp(prefix="raftkafka-chaos-"))
-    with Reaper(scratch) as reaper, ProgressLine() as line, interrupts():
-        run = _Run(application, options, reaper=reaper, scratch=scratch, line=line)
-        run.execute(plan)
+    with Reaper(scratch) as reaper, ProgressLine(is_quiet=is_quiet) as line, interrupts():
+        run = _Run(application, options, plan, reaper=reaper, scratch=scratch, line=line)
+        run.execute()
         line.say("Analyzing what the brokers observed.\n")
-        criteria = Criteria(
-            max_outage_s=options.max_outage_s,
-            fail_on=Severity.WARNING if application.fails_on_warnings else Severity.ERROR,
-            needs_faults=bool(plan) or not application.has_own_faults,
-            allowed=application.allowed,
-            outputs=application.outputs,
-            usual_replicas=int(run.cluster.layout.settings.get("default.replication.factor", options.node_count)),
-        )
         try:
             seen = run.observations()
-            verdict = analyze(seen, run.ending, criteria)
+            verdict = analyze(seen, run.ending, run.criteria)
         except KeyboardInterrupt:  # The work is done, so only a second signal keeps it from being reported.
             run.was_interrupted = True
             seen = run.observations()
-            verdict = analyze(seen, run.ending, criteria)
+            verdict = analyze(seen, run.ending, run.criteria)
         facts = facts_of(application, options, seen, run.ending)
     report = Report(
         verdict=verdict,
@@ -100,6 +97,12 @@ def run_application(application: Application, options: Options) -> tuple[Report,
         seed=options.seed,
         was_interrupted=run.was_interrupted,
         shortcuts=run.shortcuts(),
+        wrapper=wrapper_of(application.command, run.directory.glob("application*.log")),
+        all_faults=run.faults,
+        short_plans=[
+            write_short_plan(application, run.directory, number, error, faults_before(error, run.faults))
+            for number, error in enumerate(verdict.errors, 1)
+        ],
     )
     report = write_reports(report, run.directory)
     if verdict.setup_problem is not None and verdict.setup_problem.symptom is Symptom.NOT_STARTED:
@@ -120,9 +123,12 @@ def _checked_plan(application: Application, options: Options) -> Sequence[Step]:
 class _Run:
     """The steps between starting and stopping the cluster. What goes wrong in them is noted in `ending`."""
 
-    def __init__(self, application: Application, options: Options, *, reaper: Reaper, scratch: Path, line: ProgressLine) -> None:
+    def __init__(
+        self, application: Application, options: Options, plan: Sequence[Step], *, reaper: Reaper, scratch: Path, line: ProgressLine
+    ) -> None:
         self._application = application
         self._options = options
+        self._plan = plan
         self._scratch = scratch
         self._captures = scratch / "captures"
         self._captures.mkdir()
@@ -131,7 +137,18 @@ class _Run:
         self.directory = report_directory(options)
         self.ending = Ending()
         self.was_interrupted = False
+        self.faults: Faults = ()
+        self.criteria = Criteria(
+            max_outage_s=options.max_outage_s,
+            fail_on=Severity.WARNING if application.fails_on_warnings else Severity.ERROR,
+            needs_faults=bool(plan) or not application.has_own_faults,
+            allowed=application.allowed,
+            input_topic=application.input.topic if application.input else None,
+            outputs=application.outputs,
+            usual_replicas=int(self.cluster.layout.settings.get("default.replication.factor", options.node_count)),
+        )
         self._stopped_s = math.inf
+        self._early_end: FailedFast | None = None
 
         self._launcher = Launcher(
             application,
@@ -156,7 +173,7 @@ class _Run:
                 faults_s=expected_duration_s(application, options, Measurements()),
             )
 
-    def execute(self, plan: Sequence[Step]) -> None:
+    def execute(self) -> None:
         """Runs the application under the user's plan or the default faults, and leaves nothing running."""
         with self._noting_problems(), contextlib.ExitStack() as cleanup:
             cleanup.callback(keep_logs, self.cluster, self.directory, {})
@@ -170,7 +187,7 @@ class _Run:
                 self._prepare()
                 self._start_application()
                 self._measure()
-                self._inject_faults(plan)
+                self._inject_faults()
                 self._catch_up()
             self._watch.end()
             if self._instances.all:
@@ -255,7 +272,7 @@ class _Run:
 
     # --- the faults
 
-    def _inject_faults(self, plan: Sequence[Step]) -> None:
+    def _inject_faults(self) -> None:
         """Injects the faults, and heals the cluster however they end."""
         application = self._application
         self._instances.restarts_failures = application.may_crash or application.allows(kinds.CRASHED.name)
@@ -266,17 +283,31 @@ class _Run:
             self._flow.feeder.begin_bad_input()
         instance_faults = InstanceFaults(self._instances, self._watch, self._flow)
         schedule = FaultSchedule(self.cluster, instance_faults.actions, self._watch)
+        suspicions = Suspicions(self._watch, self._flow, schedule, self.criteria)
+        self._watch.on_poll.append(suspicions.look_if_due)
         try:
-            if application.has_own_faults:
-                schedule.follow(plan, time_s=self._options.time_s, completes=self._options.min_after_plan_s is not None)
-            else:
-                search = Search(
-                    application, self._options, self.cluster, self._instances, schedule=schedule, watch=self._watch, flow=self._flow
-                )
-                search.run(self.ending)
+            self._follow(schedule, FailFast(application, self._watch, schedule, suspicions) if application.fails_fast else None)
+        except FailedFast as early_end:
+            self._early_end = early_end
+            self.ending.has_failed_fast = True
+            self.ending.untested.insert(0, "The remaining faults, because --fail-fast has ended the run.")
         finally:
+            self._watch.on_poll.remove(suspicions.look_if_due)
             self.ending.unmet += instance_faults.control_failures
             self._heal(schedule)
+
+    def _follow(self, schedule: FaultSchedule, fail_fast: FailFast | None) -> None:
+        """Injects the faults of a plain plan at their times, and any others as trials."""
+        options = self._options
+        if self._application.has_own_faults and not has_trials(self._plan):
+            schedule.follow(self._plan, time_s=options.time_s, completes=options.min_after_plan_s is not None, between=fail_fast)
+            return
+        runner = TrialRunner(self.cluster, self._instances, schedule=schedule, watch=self._watch, flow=self._flow, fail_fast=fail_fast)
+        with runner.reporting_to(self.ending):
+            if self._application.has_own_faults:
+                follow_trials(self._plan, runner, self._watch)
+            else:
+                Search(self._application, options, self.cluster, runner, watch=self._watch, flow=self._flow).run()
 
     def _heal(self, schedule: FaultSchedule) -> None:
         def is_healthy() -> bool:
@@ -287,12 +318,13 @@ class _Run:
         try:
             schedule.heal()
             if poll_until(is_healthy, timeout_s=HEALTHY_TIMEOUT_S, interval_s=0.1):
-                self._watch.course.healed_s = time.time()
+                self._watch.course.healed_s = self._early_end.healthy_s if self._early_end else time.time()
             else:
                 self.ending.doubts.append(f"The cluster did not recover within {HEALTHY_TIMEOUT_S:.0f} s of the last fault.")
         finally:
             self.ending.doubts += schedule.crashes
             schedule.save(self.directory)
+            self.faults = planned_faults(schedule.records, schedule.attempts)
 
     def _release(self, process: Process) -> None:
         remove_members(self.cluster, self._watch, process)
@@ -309,10 +341,11 @@ class _Run:
                 self.ending.doubts.append(text)
         if self.ending.doubts:
             return
-        self._watch.sleep(SETTLE_S, doing="letting the application work on the healed cluster")
+        settled_s = self._watch.course.healed_s + SETTLE_S
+        self._watch.sleep(settled_s - time.time(), doing="letting the application work on the healed cluster")
         if feeder is not None:
             self._end_input(feeder)
-        CatchUp(self._application, self._watch, self._flow).wait()
+        CatchUp(self._application, self._watch, self._flow, awaited_s=self._early_end.awaited_s if self._early_end else -math.inf).wait()
 
     def _end_input(self, feeder: Feeder) -> None:
         """Ends the input. An input command must first get one accepted, or a service that rejects every request would pass."""

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Sequence
 import attrs
 
 from jepsen_like.application.capture_files import LiveCaptures
+from jepsen_like.application.checks.recoveries import Recovery
 from jepsen_like.application.measuring.measurements import Measurements
 from jepsen_like.application.observations import FaultSpan, Observations
 from jepsen_like.application.open_transactions import blocked_until_s
@@ -41,6 +42,10 @@ class Course:
     measured: Measurements = attrs.field(factory=Measurements)
     has_removed_members: bool = False
     """Whether the run has ended a group session before its timeout."""
+    is_aiming: bool = False
+    """Whether a fault is waiting for a moment in an instance's work. Nothing slow may then keep the observations locked."""
+    overdue_recovery: Recovery | None = None
+    """The recovery that the run is waiting for, once it has taken long enough to look like a stall."""
 
 
 class Watch:
@@ -77,6 +82,14 @@ class Watch:
         """Frees the live observations, which would double the memory that the analysis needs."""
         self.on_poll.clear()
         self._captures.forget()
+
+    @contextlib.contextmanager
+    def aiming(self) -> Iterator[None]:
+        self.course.is_aiming = True
+        try:
+            yield
+        finally:
+            self.course.is_aiming = False
 
     def say(self, text: str) -> None:
         """Prints a line that stays."""

@@ -13,9 +13,10 @@ PLAIN_EVERY_S = 5.0
 
 
 class ProgressLine:
-    """Use it as `with ProgressLine() as line: line.show(elapsed_s, text)`."""
+    """Use it as `with ProgressLine() as line: line.show(elapsed_s, text)`. If it `is_quiet`, it prints no line that stays."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, is_quiet: bool = False) -> None:
+        self._is_quiet = is_quiet
         self._console = Console(file=sys.stdout, highlight=False)
         self._run_session = Live(console=self._console, refresh_per_second=4, transient=True) if self._console.is_terminal else None
         self._shown_s = -PLAIN_EVERY_S
@@ -42,5 +43,7 @@ class ProgressLine:
         self._print(text)
 
     def _print(self, text: str) -> None:
+        if self._is_quiet:
+            return
         self._console.print(text, markup=False, soft_wrap=True)
         sys.stdout.flush()

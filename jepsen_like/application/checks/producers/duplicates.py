@@ -95,6 +95,7 @@ def duplicate_incident(seen: Observations, original: Send, copies: Sequence[Copy
         client=original.client,
         fault=cause_of_retry(seen.faults, original.at_s, copy.retry.at_s, node_id=node_id),
         count=len(copies),
+        sent_s=original.at_s,
         example=f"At {seen.when(original.at_s)}, node {node_id} stored offset {first_offset} of {original.partition}{described([record])}, "
         f"but {failure}. At {seen.when(copy.retry.at_s)}, the same record was stored at offset {second_offset} of {copy.retry.partition}.",
     )

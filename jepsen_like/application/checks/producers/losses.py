@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from jepsen_like.application import kinds
 from jepsen_like.application.checks.producers.attempts import Attempts, content_hash
 from jepsen_like.application.checks.producers.duplicates import Copy
-from jepsen_like.application.findings import Incident, cause_of_leader_change, cause_of_retry, described, fault_during
+from jepsen_like.application.findings import Incident, cause_of_leader_change, cause_of_retry, described, fault_before
 from jepsen_like.application.logs import Logs
 from jepsen_like.application.observations import Leadership, Observations, Send
 from raftkafka.storage.record_batch import Record
@@ -28,8 +28,9 @@ def lost_records(seen: Observations, logs: Logs, sends: Sequence[Send], copies: 
             yield Incident(
                 kind=kinds.LOST_WITH_ACKS_0,
                 client=send.client,
-                fault=fault_during(seen.faults, send.at_s, send.at_s),
+                fault=fault_before(seen.faults, send.at_s),
                 count=count,
+                sent_s=send.at_s,
                 example=f"At {seen.when(send.at_s)}, node {send.connection.broker.node_id} rejected a batch for "
                 f"{send.partition}{described(send.records())}.",
             )
@@ -64,6 +65,7 @@ def _truncated(seen: Observations, logs: Logs, send: Send, new_leader: Leadershi
         kind=_KINDS_BY_ACKS.get(send.acks, kinds.LOST_WITH_ACKS_ALL),
         client=send.client,
         fault=cause_of_leader_change(seen.faults, new_leader.at_s, old_leader=node_id),
+        sent_s=send.at_s,
         count=count,
         example=f"At {seen.when(acknowledged_s)}, node {node_id} {verb} offset {send.offset} of "
         f"{send.partition}{described(send.records())} in leader epoch {send.leader_epoch}. "
@@ -104,6 +106,7 @@ def _sequence_reused(seen: Observations, logs: Logs, send: Send, original: Send,
         client=send.client,
         fault=cause_of_retry(seen.faults, original.at_s, send.at_s, node_id=original.connection.broker.node_id),
         count=len(lost),
+        sent_s=send.at_s,
         example=f"At {seen.when(send.at_s)}, it sent a record for {send.partition}{described(lost)} with the sequence number of "
         f"{offset}{described(original.records())}. "
         f"Node {send.connection.broker.node_id} acknowledged it as a retry, and did not store it.",

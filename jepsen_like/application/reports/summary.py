@@ -1,0 +1,101 @@
+"""Renders the one screen with which a run ends, and `summary.md`, which has the same content for the page of a CI job."""
+
+from __future__ import annotations
+
+import re
+import textwrap
+from collections.abc import Sequence
+from pathlib import Path
+
+from jepsen_like.application.findings import Finding
+from jepsen_like.application.measuring.setup_problems import LOG_TAIL_LINES
+from jepsen_like.application.reports.report import Report
+from jepsen_like.application.reports.text_report import WIDTH, labelled_lines, setup_log_lines, verdict_lines
+from raftkafka.base.printable import printable
+
+MAX_LINES = 40
+_MAX_VERDICT_LINES = 8
+_MAX_TEXT_LENGTH = 420
+_FRAME_LINES = 5
+"""The empty lines between the parts, and the two lines that name the reports."""
+
+
+def summary_text(report: Report, directory: Path) -> str:
+    """Returns at most `MAX_LINES` lines. The last one is the path of the page."""
+    blocks = ["\n".join(lines) for _, lines in _parts(report)]
+    blocks.append(printable(f"The whole report is in {directory / 'report.txt'}, and on this page:"))
+    return "\n\n".join(blocks) + f"\n{printable(str(directory / 'report.html'))}"
+
+
+def summary_markdown(report: Report) -> str:
+    """Returns the summary. Everything that may hold a user's text is in a code block."""
+    seed = "" if report.seed is None else f" with seed {report.seed}"
+    blocks = [f"## Chaos test{seed}: {report.verdict.result.value}"]
+    for title, lines in [*_parts(report), ("This run", [printable(report.command)])]:
+        text = "\n".join(line for line in lines if line != title)
+        fence = "`" * max([3, *(len(run) + 1 for run in re.findall("`+", text))])
+        blocks += [f"**{title}**", f"{fence}text\n{text}\n{fence}"]
+    return "\n\n".join(blocks) + "\n"
+
+
+def next_steps(report: Report) -> list[str]:
+    """Returns what to run next, with the command on a line of its own."""
+    verdict = report.verdict
+    plan = report.short_plan(verdict.errors[0]) if verdict.errors else None
+    if plan is None:
+        return ["To repeat the run:", f"  {report.command}"] if verdict.exit_code else []
+    if plan.experiment is None:
+        faults = "only the faults before this error" if plan.faults else "no faults"
+        return [f"To run {faults}, use this command. Add --shrink to find the cause by experiment.", f"  {plan.command}"]
+    if not plan.experiment.reproduced:
+        return ["To repeat the whole run:", f"  {report.command}"]
+    return ["To repeat this error, or to check a fix:", f"  {plan.command}"]
+
+
+def _parts(report: Report) -> list[tuple[str, list[str]]]:
+    """Returns the title and the lines of each part. The middle part gets the room that the others leave."""
+    verdict = report.verdict
+    head = _limited([wrapped for line in verdict_lines(report) for wrapped in _wrapped(line)], _MAX_VERDICT_LINES)
+    tail = [printable(line) for line in next_steps(report)]
+    room = MAX_LINES - _FRAME_LINES - len(head) - len(tail)
+    if verdict.errors:
+        middle = ("The first error", _story(report, verdict.errors[0], room))
+    elif verdict.setup_problem is not None:
+        middle = ("Setup problem", _end_of_log(report))
+    else:
+        coverage = [(label, text) for label, text in report.coverage_lines() if label != "Final lag"]
+        middle = ("Coverage", _limited(["Coverage", *labelled_lines(_shortened(coverage), indent=2)], room))
+    return [(title, lines) for title, lines in (("Result", head), middle, ("Next", tail)) if lines]
+
+
+def _story(report: Report, error: Finding, room: int) -> list[str]:
+    """Returns the explanation of an error. A long timeline loses its middle, so that the advice always fits."""
+    heading = _wrapped(report.heading(error))
+    details = _shortened(report.details(error))
+    advice_index = next(index for index, (label, _) in enumerate(details) if label == "Advice")
+    events = list(labelled_lines(details[:advice_index], indent=2))
+    advice = _limited(list(labelled_lines(details[advice_index:], indent=2)), room // 2)
+    events_room = room - len(heading) - len(advice)
+    if len(events) > events_room:
+        kept_at_end = events_room // 2
+        events = [*events[: events_room - kept_at_end - 1], "  ...", *events[-kept_at_end:]]
+    return [*heading, *events, *advice]
+
+
+def _end_of_log(report: Report) -> list[str]:
+    """Returns the heading of a setup problem's log, and as many of its last lines as the report has, counted after wrapping."""
+    lines = setup_log_lines(report)
+    wrapped = [part for line in lines[1:] for part in _wrapped(line)]
+    return [*lines[:1], *wrapped[-LOG_TAIL_LINES:]]
+
+
+def _wrapped(line: str) -> list[str]:
+    return textwrap.wrap(printable(line), WIDTH, subsequent_indent=" " * 11, break_on_hyphens=False, max_lines=5, placeholder=" ...")
+
+
+def _shortened(lines: Sequence[tuple[str, str]]) -> list[tuple[str, str]]:
+    return [(label, text if len(text) <= _MAX_TEXT_LENGTH else f"{text[:_MAX_TEXT_LENGTH]} ...") for label, text in lines]
+
+
+def _limited(lines: list[str], count: int) -> list[str]:
+    return lines if len(lines) <= count else [*lines[: count - 1], "  ... and more, which the whole report has"]

@@ -1,0 +1,162 @@
+"""Writes a short plan for each error. It has only the faults after which the error began, aimed as they were."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Sequence
+from pathlib import Path
+
+import attrs
+
+from jepsen_like.application import kinds
+from jepsen_like.application.faults.trials import Duration, Trial
+from jepsen_like.application.findings import Finding
+from jepsen_like.application.observations import FaultSpan, grouped
+from jepsen_like.application.settings import Application
+from raftkafka.base.atomic_files import write_atomically
+from raftkafka.base.printable import printable
+from raftkafka.cluster.faults.active_fault import FaultRecord
+from raftkafka.cluster.faults.trial_lines import TrialLine
+from raftkafka.faults.parser import Fault
+
+KILL_REPETITIONS = 3
+"""Whether a kill does harm depends on what the instance has in hand, so one kill often proves nothing."""
+WITHOUT_FAULTS_S = 10
+
+
+@attrs.frozen(kw_only=True)
+class PlannedFault:
+    """A fault of a run, as a plan repeats it. `trial` is the line under which it belongs, and `at_ms` counts from that trial's start."""
+
+    trial: TrialLine
+    text: str
+    began_s: float
+    at_ms: int
+    duration_ms: int
+    specs: tuple[Fault, ...]
+
+
+Faults = tuple[PlannedFault, ...]
+
+
+@attrs.frozen(kw_only=True)
+class Experiment:
+    """How often a plan has reproduced its error."""
+
+    reproduced: int
+    tries: int
+    needs_faults: bool
+    """Whether a try without faults has passed."""
+    without_faults_s: int = WITHOUT_FAULTS_S
+    """How long such a try ran."""
+
+
+@attrs.frozen(kw_only=True)
+class ShortPlan:
+    """`file` is the name of the plan in the report's directory. It is None if the plan has no faults."""
+
+    faults: Faults
+    file: str | None
+    command: str
+    experiment: Experiment | None = None
+
+
+def planned_faults(records: Sequence[FaultRecord], attempts: Sequence[tuple[float, Trial]]) -> Faults:
+    """Returns all faults of a run. Without attempts of trials, the faults that overlap form one trial."""
+    faults: list[PlannedFault] = []
+    in_order = sorted(records, key=lambda record: record.began_s)
+    for number, (trial, own_records) in enumerate(_by_attempt(in_order, attempts) if attempts else _by_overlap(in_order)):
+        faults += _faults_of_trial(number, trial, own_records)
+    return tuple(faults)
+
+
+def trial_with(fault: FaultSpan | None, faults: Faults) -> Faults:
+    """Returns the faults that were injected together with this one."""
+    lines = {each.trial for each in faults if fault is not None and each.began_s == fault.at_s}
+    return tuple(each for each in faults if each.trial in lines)
+
+
+def faults_before(error: Finding, faults: Faults) -> Faults:
+    """Returns the faults after which an error's example began. The run cannot tell when the result of `--verify` went wrong."""
+    if error.kind.name == kinds.VERIFY_FAILED.name:
+        return faults
+    first_fault, _ = error.faults[0]
+    return trial_with(first_fault, faults)
+
+
+def plan_text(faults: Faults) -> str:
+    lines = []
+    for trial, own_faults in grouped(faults, lambda fault: fault.trial).items():
+        lines.append(str(trial))
+        for fault in own_faults:
+            lines.append(f"# {printable(fault.text)}")
+            lines += (f"{fault.at_ms} ms +{fault.duration_ms} {spec}" for spec in fault.specs)
+    return "".join(f"{line}\n" for line in lines)
+
+
+def write_short_plan(
+    application: Application, directory: Path, number: int, error: Finding, faults: Faults, experiment: Experiment | None = None
+) -> ShortPlan:
+    """Writes the plan for the error with this number, or removes it if it has no faults."""
+    path = directory / f"error-{number}.plan"
+    if faults:
+        heading = [f"# {printable(f'{error.kind.title}: {error.summary}')}", *application.plan_settings]
+        write_atomically(path, "".join(f"{line}\n" for line in heading) + plan_text(faults))
+        options = f"--plan {shlex.quote(str(path))}"
+    else:
+        path.unlink(missing_ok=True)
+        options = f"--faults none --time {experiment.without_faults_s if experiment else WITHOUT_FAULTS_S}"
+    command = f"{application.command_without_faults} {options}"
+    return ShortPlan(faults=faults, file=path.name if faults else None, command=command, experiment=experiment)
+
+
+def _by_attempt(records: Sequence[FaultRecord], attempts: Sequence[tuple[float, Trial]]) -> list[tuple[Trial | None, list[FaultRecord]]]:
+    by_start = grouped(records, lambda record: max(began_s for began_s, _ in attempts if began_s <= record.began_s))
+    return [(trial, by_start[began_s]) for began_s, trial in attempts if by_start[began_s]]
+
+
+def _by_overlap(records: Sequence[FaultRecord]) -> list[tuple[Trial | None, list[FaultRecord]]]:
+    groups: list[list[FaultRecord]] = []
+    for record in records:
+        if groups and any(record.began_s < (other.recovered_s or other.ended_s or 0.0) for other in groups[-1]):
+            groups[-1].append(record)
+        else:
+            groups.append([record])
+    return [(None, group) for group in groups]
+
+
+def _faults_of_trial(number: int, trial: Trial | None, records: Sequence[FaultRecord]) -> list[PlannedFault]:
+    duration = trial.duration if trial else Duration.FIXED
+    is_held = duration is not Duration.FIXED
+    line = TrialLine(
+        number=number,
+        hold=duration.value,
+        awaits_recovery=trial is not None and trial.awaits_recovery and not is_held,
+        times=KILL_REPETITIONS if all(record.kind == "kill-instance" for record in records) else 1,
+    )
+    # The faults that accompany a held one count from its effect, which is when the first of them began.
+    start_s = records[1 if is_held and len(records) > 1 else 0].began_s
+    if trial is not None and not is_held:
+        start_s -= min(step.at_s for step in trial.steps)
+    faults = []
+    for record in records:
+        duration_s = (record.due_s or record.ended_s or record.began_s) - record.began_s
+        if trial is not None and is_held and record is records[0]:
+            duration_s = trial.steps[0].duration_s
+        fault = PlannedFault(
+            trial=line,
+            text=record.text,
+            began_s=record.began_s,
+            at_ms=round(1000 * max(0.0, record.began_s - start_s)),
+            duration_ms=round(1000 * max(0.0, duration_s)),
+            specs=tuple(_as_it_happened(spec, record) for spec in record.resolved),
+        )
+        faults.append(fault)
+    return faults
+
+
+def _as_it_happened(spec: Fault, record: FaultRecord) -> Fault:
+    """Removes the aim of a kill whose moment did not come. One that is aimed at a rebalance restarts an instance all the same."""
+    if spec.kind == "kill-instance" and record.missed and spec.requests.at != "rebalance":
+        return attrs.evolve(spec, requests=attrs.evolve(spec.requests, at=None))
+    return spec

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import math
+import time
 from types import SimpleNamespace
 
 import pytest
@@ -12,11 +13,15 @@ from jepsen_like.application import kinds
 from jepsen_like.application.analysis import Suspected, suspect
 from jepsen_like.application.faults import fail_fast
 from jepsen_like.application.faults.fail_fast import FailedFast, FailFast
+from jepsen_like.application.faults.schedule import FaultSchedule
 from jepsen_like.application.findings import Finding
 from jepsen_like.application.observations import Observations
-from jepsen_like.application.outputs.settings import Guarantee
+from jepsen_like.application.outputs.settings import Guarantee, Outputs
+from jepsen_like.application.running import catch_up
+from jepsen_like.application.running.watch import Course
 from jepsen_like.application.settings import Application
 from jepsen_like.application.verdict import Criteria, Ending
+from raftkafka.cluster.waiting import wait_until
 from tests.application.build import Run
 from tests.application.pipelines import IDS, ONCE, A, B, C, D, fetched_four, pipeline_of, write
 
@@ -133,3 +138,38 @@ def test_run_that_has_ended_early_does_not_pass() -> None:
     run.commit(22, 4)
     found = run.verdict(Ending(pipeline=pipeline_of(run), has_failed_fast=True))
     assert (found.exit_code, "--fail-fast" in found.reason) == (3, True)
+
+
+def test_plan_advances_although_a_new_suspicion_is_always_due(monkeypatch: pytest.MonkeyPatch) -> None:
+    def execute(_plan, elapsed_s) -> None:
+        wait_until(lambda: elapsed_s() > 0.3)
+
+    def wait(is_done, **_) -> None:
+        while not is_done():
+            time.sleep(0.01)
+
+    nemesis = SimpleNamespace(execute=execute, faults=[], records=[], log=[], skipped=[], error=None)
+    monkeypatch.setattr("jepsen_like.application.faults.schedule.Nemesis", lambda **_: nemesis)
+    checks = []
+    schedule = FaultSchedule(None, {}, SimpleNamespace(course=Course(), on_poll=[], wait=wait))
+
+    def check() -> None:
+        checks.append(time.time())
+        assert len(checks) < 4, "the plan does not advance"
+
+    schedule.follow([], between=SimpleNamespace(is_due=True, run=check))
+    assert checks
+
+
+def test_final_check_waits_until_the_output_has_rested_but_not_for_the_awaited_loss(monkeypatch: pytest.MonkeyPatch) -> None:
+    scene = Scene(monkeypatch, None)
+    scene.now_s = 100.0
+    scene.course = Course()
+    scene.now = lambda: contextlib.nullcontext(Observations(output_grew_s=scene.course.output_grew_s))
+    monkeypatch.setattr(catch_up, "time", SimpleNamespace(time=lambda: scene.now_s))
+    lost = SimpleNamespace(sent_s=10)
+    in_flight = SimpleNamespace(sent_s=99)
+    outputs = Outputs(topics=["invoices"])
+    flow = SimpleNamespace(outputs=outputs, refresh=lambda: None, awaited=lambda *_: [lost, in_flight] if scene.now_s < 101 else [lost])
+    catch_up.CatchUp(Application(command="app", outputs=outputs), scene, flow, awaited_s=40).wait()
+    assert (scene.course.output_grew_s, scene.now_s) == (101, 103.5)

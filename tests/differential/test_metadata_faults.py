@@ -19,7 +19,7 @@ from raftkafka.protocol.messages.metadata import MetadataRequestTopic, MetadataR
 from tests.java.apache_kafka import kafka_home
 from tests.testing.raw_metadata import metadata_from
 
-pytestmark = [pytest.mark.cluster, pytest.mark.java, pytest.mark.sweep]
+pytestmark = [pytest.mark.cluster, pytest.mark.java, pytest.mark.long]
 
 
 @pytest.fixture(scope="module")

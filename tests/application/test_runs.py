@@ -138,8 +138,8 @@ def test_apache_console_clients_are_judged_by_their_settings(tmp_path: Path) -> 
     ("arguments", "exit_code", "text"),
     [
         (["--run", "true"], 3, "UNKNOWN. No client produced or fetched.*must stay in the foreground"),
-        (["--run", "echo no database; exit 5"], 3, "(?s)The end of application.log:\\s+no database.*UNKNOWN. Before any fault.* code 5"),
-        (["--run", "true", "--verify", "exit 4"], 3, "(?i)verify.*was not completed"),
+        (["--run", "echo no database; exit 5"], 3, "(?s)UNKNOWN. Before any fault.* code 5.*The end of application.log:\\s+no database"),
+        (["--run", "true", "--verify", "exit 4", "--verbose"], 3, "(?i)verify.*was not completed"),
         (["--run", "echo bind: Address already in use; exit 1"], 3, "UNKNOWN.*A port is in use.*--env"),
         (["--setup", 'echo made > "$RAFTKAFKA_SCRATCH/f"', "--run", 'cat "$RAFTKAFKA_SCRATCH/f"; exit 5'], 3, "application.log:\\s+made"),
         (["--setup", "exit 6", "--run", "true"], 3, "The --setup command exited with code 6"),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -36,8 +37,10 @@ def test_service_of_the_tutorial_loses_a_record(tmp_path: Path) -> None:
 
 @pytest.mark.cluster
 def test_service_of_the_tutorial_passes_after_the_fix(tmp_path: Path) -> None:
-    preparation, _, fix = service_steps()
-    follow(preparation + fix, tmp_path)
+    preparation, failure, fix = service_steps()
+    plan = next("\n".join(step.output) for step in failure if isinstance(step, Command) and step.text == "cat lost.plan")
+    saving = Command(text=f"echo {shlex.quote(plan)} > lost.plan", output=[])
+    follow([*preparation, saving, *fix], tmp_path)
 
 
 @pytest.mark.cluster

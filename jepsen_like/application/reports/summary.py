@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 import textwrap
 from collections.abc import Sequence
@@ -14,7 +15,9 @@ from jepsen_like.application.reports.text_report import WIDTH, labelled_lines, s
 from raftkafka.base.printable import printable
 
 MAX_LINES = 40
-_MAX_VERDICT_LINES = 8
+_MAX_VERDICT_ROWS = 8
+_MAX_VERDICT_LENGTH = 7 * WIDTH
+_MORE = "  ... and more, which the whole report has"
 _MAX_TEXT_LENGTH = 420
 _FRAME_LINES = 5
 """The empty lines between the parts, and the two lines that name the reports."""
@@ -55,9 +58,9 @@ def next_steps(report: Report) -> list[str]:
 def _parts(report: Report) -> list[tuple[str, list[str]]]:
     """Returns the title and the lines of each part. The middle part gets the room that the others leave."""
     verdict = report.verdict
-    head = _limited([wrapped for line in verdict_lines(report) for wrapped in _wrapped(line)], _MAX_VERDICT_LINES)
+    head = _head(report)
     tail = [printable(line) for line in next_steps(report)]
-    room = MAX_LINES - _FRAME_LINES - len(head) - len(tail)
+    room = MAX_LINES - _FRAME_LINES - _rows_of(head) - len(tail)
     if verdict.errors:
         middle = ("The first error", _story(report, verdict.errors[0], room))
     elif verdict.setup_problem is not None:
@@ -66,6 +69,22 @@ def _parts(report: Report) -> list[tuple[str, list[str]]]:
         coverage = [(label, text) for label, text in report.coverage_lines() if label != "Final lag"]
         middle = ("Coverage", _limited(["Coverage", *labelled_lines(_shortened(coverage), indent=2)], room))
     return [(title, lines) for title, lines in (("Result", head), middle, ("Next", tail)) if lines]
+
+
+def _head(report: Report) -> list[str]:
+    """Returns the result and the first findings. Scripts search these lines, so only the terminal wraps them."""
+    lines: list[str] = []
+    for line in verdict_lines(report):
+        text = printable(line)
+        lines.append(text if len(text) <= _MAX_VERDICT_LENGTH else f"{text[:_MAX_VERDICT_LENGTH]} ...")
+        if _rows_of(lines) > _MAX_VERDICT_ROWS:
+            return [*lines[:-1], _MORE]
+    return lines
+
+
+def _rows_of(lines: Sequence[str]) -> int:
+    """Returns the rows that lines take in a terminal of the report's width."""
+    return sum(math.ceil(len(line) / WIDTH) for line in lines)
 
 
 def _story(report: Report, error: Finding, room: int) -> list[str]:
@@ -98,4 +117,4 @@ def _shortened(lines: Sequence[tuple[str, str]]) -> list[tuple[str, str]]:
 
 
 def _limited(lines: list[str], count: int) -> list[str]:
-    return lines if len(lines) <= count else [*lines[: count - 1], "  ... and more, which the whole report has"]
+    return lines if len(lines) <= count else [*lines[: count - 1], _MORE]

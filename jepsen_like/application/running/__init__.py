@@ -4,7 +4,7 @@ Read in this order:
 - `run`: the steps. `brokers` configures the cluster, and `listeners` gives each instance its own addresses.
 - `watch`: what the run knows while it is in progress. Every wait goes through it.
 - `flow`: the inputs and the outputs while the run is in progress. `pacer` chooses the input rate.
-- `suspicions`: the checks while the faults continue.
+- `suspicions`: the checks while the faults continue. `throttle` limits the CPU time of these and of `flow`.
 - `catch_up`: the wait after the last fault. `verify` runs the user's own check.
 - `tries`: the further runs of `--shrink`.
 """

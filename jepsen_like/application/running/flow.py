@@ -27,14 +27,11 @@ from jepsen_like.application.pipeline import Pipeline
 from jepsen_like.application.processes.command import Command
 from jepsen_like.application.processes.launcher import Launcher
 from jepsen_like.application.running.pacer import Pacer
+from jepsen_like.application.running.throttle import Throttle
 from jepsen_like.application.running.watch import Watch
 
 LATE_REPORT_S = 10.0
 """An input command may report a made id this long after the id has reached an output topic. The final analysis has no such limit."""
-PAUSE_PER_REFRESH_TIME = 20
-"""A refresh reads all observations, so it happens less often as they grow."""
-PAUSE_PER_ELAPSED_TIME = 3
-"""On a busy machine, a refresh takes far longer than its CPU time. It must still leave the faults their turn at the observations."""
 
 
 class Flow:
@@ -53,7 +50,7 @@ class Flow:
         self._launcher = launcher
         self._watch = watch
         self._judged: Sequence[FedInput] | None = None
-        self._refresh_due_s = 0.0
+        self._refreshes = Throttle()
 
         finder = self.feeder.ledger.finder
         self._input_topics = TopicReader(finder)
@@ -186,13 +183,9 @@ class Flow:
         self.pacer.adjust(Progress(now_s, accepted_count, len(arrived)), behind_s=behind_s)
 
     def _refresh_if_due(self) -> None:
-        if time.monotonic() >= self._refresh_due_s:
-            began_s = time.monotonic()
-            began_cpu_s = time.thread_time()
-            self.refresh()
-            pause_for_cpu_s = PAUSE_PER_REFRESH_TIME * (time.thread_time() - began_cpu_s)
-            pause_for_waiting_s = PAUSE_PER_ELAPSED_TIME * (time.monotonic() - began_s)
-            self._refresh_due_s = time.monotonic() + max(pause_for_cpu_s, pause_for_waiting_s)
+        if self._refreshes.is_due:
+            with self._refreshes.working():
+                self.refresh()
 
     def _search_topics(self, seen: Observations) -> None:
         may_report_late = self.input.command is not None and not self.feeder.is_done

@@ -13,7 +13,8 @@ from jepsen_like.application.analysis import Suspected, suspect
 from jepsen_like.application.faults.schedule import FaultSchedule
 from jepsen_like.application.findings import Finding
 from jepsen_like.application.observations import FaultSpan
-from jepsen_like.application.running.flow import PAUSE_PER_ELAPSED_TIME, PAUSE_PER_REFRESH_TIME, Flow
+from jepsen_like.application.running.flow import Flow
+from jepsen_like.application.running.throttle import Throttle
 from jepsen_like.application.running.watch import Watch
 from jepsen_like.application.verdict import Criteria, Ending
 
@@ -38,19 +39,21 @@ class Suspicions:
         self._flow = flow
         self._schedule = schedule
         self._criteria = criteria
-        self._due_s = 0.0
+        self._looks = Throttle(min_pause_s=MIN_PAUSE_S)
         self._has_failed = False
         self._previous_titles: set[str] = set()
         self._printed: dict[_Key, None] = {}
 
     def look_if_due(self) -> None:
         """Looks less often as the observations grow, so that the application keeps its CPU time."""
-        if time.monotonic() >= self._due_s and not self._watch.course.is_aiming:
+        if self._looks.is_due and not self._watch.course.is_aiming:
             self.look()
 
     def look(self) -> None:
-        began_s = time.monotonic()
-        began_cpu_s = time.thread_time()
+        with self._looks.working():
+            self._update()
+
+    def _update(self) -> None:
         try:
             suspected = self._analyze()
         except Exception as error:  # The checks expect a run that has ended. The final one must still take place, and hides no error.
@@ -64,9 +67,6 @@ class Suspicions:
         self._previous_titles = {finding.kind.title for finding in suspected.findings}
         self.current = attrs.evolve(suspected, findings=findings)
         self._print_changes()
-        pause_for_cpu_s = PAUSE_PER_REFRESH_TIME * (time.thread_time() - began_cpu_s)
-        pause_for_waiting_s = PAUSE_PER_ELAPSED_TIME * (time.monotonic() - began_s)
-        self._due_s = time.monotonic() + max(MIN_PAUSE_S, pause_for_cpu_s, pause_for_waiting_s)
 
     def _analyze(self) -> Suspected:
         flow = self._flow

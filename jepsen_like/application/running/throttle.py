@@ -1,0 +1,33 @@
+"""Spaces out work that reads all observations, and that therefore takes longer as a run continues."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Iterator
+
+PAUSE_PER_CPU_TIME = 20
+PAUSE_PER_ELAPSED_TIME = 3
+"""On a busy machine, the work takes far longer than its CPU time. It must still leave the faults their turn at the observations."""
+
+
+class Throttle:
+    """Tells when the work is due again."""
+
+    def __init__(self, *, min_pause_s: float = 0.0) -> None:
+        self._min_pause_s = min_pause_s
+        self._due_s = 0.0
+
+    @property
+    def is_due(self) -> bool:
+        return time.monotonic() >= self._due_s
+
+    @contextlib.contextmanager
+    def working(self) -> Iterator[None]:
+        """Derives the next pause from the time that the block takes."""
+        began_s = time.monotonic()
+        began_cpu_s = time.thread_time()
+        yield
+        pause_for_cpu_s = PAUSE_PER_CPU_TIME * (time.thread_time() - began_cpu_s)
+        pause_for_waiting_s = PAUSE_PER_ELAPSED_TIME * (time.monotonic() - began_s)
+        self._due_s = time.monotonic() + max(self._min_pause_s, pause_for_cpu_s, pause_for_waiting_s)

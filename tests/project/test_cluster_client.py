@@ -278,11 +278,11 @@ async def test_unreachable_cluster_reports_the_reason() -> None:
     assert reported == ["cannot connect to 127.0.0.1:1"]
 
 
-@pytest.mark.parametrize("text", ["", "localhost", "localhost:", ":9092", "localhost:0", "localhost:99999", "a:1,b"])
+@pytest.mark.parametrize("text", ["", "localhost", "localhost:", "9092", "localhost:0", "localhost:99999", "a:1,b"])
 def test_invalid_bootstrap_list_is_rejected(text: str) -> None:
     with pytest.raises(ValueError):
         parse_bootstrap(text)
 
 
 def test_bootstrap_list_is_parsed() -> None:
-    assert parse_bootstrap("a:1, [::1]:2,PLAINTEXT://b:3,") == [("a", 1), ("::1", 2), ("b", 3)]
+    assert parse_bootstrap("a:1, [::1]:2,PLAINTEXT://b:3,:4,") == [("a", 1), ("::1", 2), ("b", 3), ("localhost", 4)]

@@ -1,4 +1,5 @@
-# One raftkafka node, configured by KAFKA_* variables like the apache/kafka image. See docs/get-started/installation.md.
+# One raftkafka node, configured by KAFKA_* variables like the apache/kafka image. See docs/get-started/containers.md.
+# This file uses no feature of BuildKit, so that the classic builder can build it too.
 FROM python:3.14-slim AS build
 COPY pyproject.toml requirements.lock README.md LICENSE NOTICE /usr/src/raftkafka/
 COPY raftkafka /usr/src/raftkafka/raftkafka
@@ -11,10 +12,11 @@ RUN python -m venv /opt/kafka/venv \
     && /opt/kafka/venv/bin/python -m raftkafka.tools.scripts /opt/kafka/bin /opt/kafka/venv/bin/raftkafka
 
 FROM python:3.14-slim
-RUN useradd --uid 1000 --create-home appuser && install -d -o appuser -g appuser /var/lib/kafka/data /bitnami /bitnami/kafka /bitnami/kafka/data
 COPY --from=build /opt/kafka /opt/kafka
-COPY --chmod=755 docker /opt/kafka/docker
-ENV PATH=/opt/kafka/bin:/opt/kafka/venv/bin:$PATH
+COPY docker /opt/kafka/docker
+RUN sh /opt/kafka/docker/install
+# The image's small nc and netstat come last, so that they do not hide the real commands if a derived image installs those.
+ENV PATH=/opt/kafka/bin:/opt/kafka/venv/bin:$PATH:/opt/kafka/fallback
 USER appuser
 VOLUME /var/lib/kafka/data
 EXPOSE 9092

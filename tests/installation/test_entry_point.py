@@ -39,13 +39,13 @@ class Container:
 
 @pytest.fixture
 def container(tmp_path: Path) -> Container:
-    files = {f"opt/kafka/docker/{file.name}": file.read_text() for file in (ROOT / "docker").iterdir()}
+    files = {f"opt/kafka/docker/{file.name}": file.read_text() for file in (ROOT / "docker").iterdir() if file.is_file()}
     for path in ("/opt/kafka", "/var/lib/kafka", "/mnt/shared", "/bitnami"):
         files = {name: text.replace(path, f"{tmp_path}{path}").replace(f"docker{tmp_path}", "docker") for name, text in files.items()}
     files["bin/mountpoint"] = '#!/bin/sh\ntest -e "$2/mounted"\n'
-    files["bin/raftkafka"] = (
-        f'#!/bin/sh\n[ "$1" = broker ] || exec "{sys.executable}" -m raftkafka "$@"\n(echo "$2"; env) > "{tmp_path}/broker"\n'
-    )
+    files["bin/raftkafka"] = f'#!/bin/sh\nexec "{sys.executable}" -m raftkafka "$@"\n'
+    # The entry point gives this program the script that launches the node, and the properties file.
+    files["opt/kafka/venv/bin/python"] = f'#!/bin/sh\n(echo "$2"; env) > "{tmp_path}/broker"\n'
     for name, text in files.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(text)
@@ -92,3 +92,9 @@ def test_data_with_the_default_id_still_opens_where_bitnamis_id_was_ignored(cont
     config = container.start(APACHE | {"KAFKA_CLUSTER_ID": OWN_ID})
     assert cluster_id(config) == DEFAULT_ID
     assert "$KAFKA_CLUSTER_ID" in "".join(config.notices)
+
+
+def test_zookeeper_is_rejected_with_the_remedy_before_anything_is_formatted(container: Container) -> None:
+    with pytest.raises(AssertionError, match=r"(?s)no ZooKeeper mode.*with_kraft\(\)"):
+        container.start({"KAFKA_ZOOKEEPER_CONNECT": "localhost:2181"})
+    assert not (container.root / "var").exists()

@@ -1,5 +1,5 @@
-# Three nodes, each a broker and a controller: docker compose up --wait
-# Clients on this machine use 127.0.0.1:9092. Clients in other containers use kafka-1:19092. See docs/get-started/installation.md.
+# Three nodes, each a broker and a controller, and the web console on http://127.0.0.1:9080: docker compose up --wait
+# Clients on this machine use 127.0.0.1:9092. Clients in containers use kafka-1:9092. See docs/get-started/containers.md.
 name: raftkafka
 
 x-node: &node
@@ -15,8 +15,10 @@ x-node: &node
 x-environment: &environment
   KAFKA_PROCESS_ROLES: broker,controller
   KAFKA_CONTROLLER_QUORUM_VOTERS: 1@kafka-1:9093,2@kafka-2:9093,3@kafka-3:9093
-  KAFKA_LISTENERS: INTERNAL://:19092,HOST://:9092,CONTROLLER://:9093
-  KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: INTERNAL:PLAINTEXT,HOST:PLAINTEXT,CONTROLLER:PLAINTEXT
+  # A client learns the addresses of the listener that it has connected to, so each place needs its own listener.
+  # CONTAINERS is for clients in containers, including the nodes' own, and HOST is for the published port. INTERNAL connects the brokers.
+  KAFKA_LISTENERS: CONTAINERS://:9092,INTERNAL://:19092,HOST://:29092,CONTROLLER://:9093
+  KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: CONTAINERS:PLAINTEXT,INTERNAL:PLAINTEXT,HOST:PLAINTEXT,CONTROLLER:PLAINTEXT
   KAFKA_INTER_BROKER_LISTENER_NAME: INTERNAL
   KAFKA_CONTROLLER_LISTENER_NAMES: CONTROLLER
   KAFKA_DEFAULT_REPLICATION_FACTOR: "3"
@@ -26,32 +28,45 @@ services:
   kafka-1:
     <<: *node
     hostname: kafka-1
-    ports: ["127.0.0.1:9092:9092"]
+    ports: ["127.0.0.1:9092:29092"]
     volumes: ["kafka-1:/var/lib/kafka/data"]
     environment:
       <<: *environment
       KAFKA_NODE_ID: "1"
-      KAFKA_ADVERTISED_LISTENERS: INTERNAL://kafka-1:19092,HOST://127.0.0.1:9092
+      KAFKA_ADVERTISED_LISTENERS: CONTAINERS://kafka-1:9092,INTERNAL://kafka-1:19092,HOST://127.0.0.1:9092
 
   kafka-2:
     <<: *node
     hostname: kafka-2
-    ports: ["127.0.0.1:9093:9092"]
+    ports: ["127.0.0.1:9093:29092"]
     volumes: ["kafka-2:/var/lib/kafka/data"]
     environment:
       <<: *environment
       KAFKA_NODE_ID: "2"
-      KAFKA_ADVERTISED_LISTENERS: INTERNAL://kafka-2:19092,HOST://127.0.0.1:9093
+      KAFKA_ADVERTISED_LISTENERS: CONTAINERS://kafka-2:9092,INTERNAL://kafka-2:19092,HOST://127.0.0.1:9093
 
   kafka-3:
     <<: *node
     hostname: kafka-3
-    ports: ["127.0.0.1:9094:9092"]
+    ports: ["127.0.0.1:9094:29092"]
     volumes: ["kafka-3:/var/lib/kafka/data"]
     environment:
       <<: *environment
       KAFKA_NODE_ID: "3"
-      KAFKA_ADVERTISED_LISTENERS: INTERNAL://kafka-3:19092,HOST://127.0.0.1:9094
+      KAFKA_ADVERTISED_LISTENERS: CONTAINERS://kafka-3:9092,INTERNAL://kafka-3:19092,HOST://127.0.0.1:9094
+
+  console:
+    build: .
+    init: true
+    command: raftkafka console --bootstrap-server kafka-1:9092,kafka-2:9092,kafka-3:9092 --host 0.0.0.0 --port 9080
+    ports: ["127.0.0.1:9080:9080"]
+    # The console stores nothing. Without this mount, the image would leave an anonymous volume behind.
+    tmpfs: /var/lib/kafka/data
+    healthcheck:
+      test: ["CMD", "nc", "-z", "localhost", "9080"]
+      interval: 5s
+      timeout: 10s
+      start_period: 30s
 
 volumes:
   kafka-1:

@@ -9,6 +9,7 @@ Kafka guides of Quarkus; Micronaut Kafka.
 from __future__ import annotations
 
 import shlex
+import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
@@ -76,7 +77,8 @@ class Environment:
         if role.is_instance and len(self._instance_numbers) > 1:
             templates |= _FOR_ONE_OF_SEVERAL_INSTANCES
         templates |= self._user_variables
-        return {name: self.expand(template, role) for name, template in templates.items()}
+        expanded = {name: self.expand(template, role) for name, template in templates.items()}
+        return {"RAFTKAFKA_PYTHON": sys.executable} | expanded
 
     def expand(self, text: str, role: Role) -> str:
         """Replaces the placeholders in a text."""

@@ -108,7 +108,7 @@ class _Analysis:
 
         setup_problem = ending.setup_problem
         if setup_problem is not None:
-            setup_problem = with_advice(setup_problem, seen, self._logs, self._traces, input_topic=self._criteria.input_topic)
+            setup_problem = with_advice(setup_problem, seen, self._logs, self._traces, self._criteria)
             self._doubts.insert(0, setup_problem.summary)
         findings = self._findings()
         if ending.has_failed_fast and not any(map(self._criteria.fails, findings)):

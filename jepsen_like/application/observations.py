@@ -274,6 +274,8 @@ class Process:
     pauses: list[tuple[float, float]] = attrs.field(factory=list)
     may_fail: bool = False
     """Whether it exited at a time when that is acceptable, such as a long outage."""
+    has_survived: bool = False
+    """Whether its clients kept sending requests after the run's last shutdown had ended its command."""
 
 
 @attrs.frozen(kw_only=True)

@@ -9,6 +9,7 @@ import attrs
 
 from jepsen_like.application.inputs.settings import Input
 from jepsen_like.application.outputs.settings import Outputs
+from jepsen_like.application.processes.container import engine_named_by
 from jepsen_like.application.processes.control import Controls
 from jepsen_like.application.thresholds import START_TIMEOUT_S
 from raftkafka.faults.parser import ZONES
@@ -60,6 +61,13 @@ class Application:
     """The lines of the user's plan that configure the cluster, which a short plan must keep."""
     advertised_host: str | None = None
     first_port: int | None = None
+
+    @property
+    def container_engine(self) -> str | None:
+        """The engine of `--container`, or else the one that the command calls. None if nothing points to a container."""
+        if self.controls.container is not None:
+            return self.controls.engine
+        return engine_named_by(self.command)
 
     def allows(self, finding_name: str) -> bool:
         """Whether the user has allowed findings of this name for the whole application."""

@@ -11,6 +11,7 @@ from jepsen_like.application import kinds
 from jepsen_like.application.checks.progress import GroupLag
 from jepsen_like.application.checks.recoveries import Recovery
 from jepsen_like.application.client_sections import ClientSection
+from jepsen_like.application.diagnosis.broker_access import BrokerAccess
 from jepsen_like.application.findings import Finding
 from jepsen_like.application.kinds import Kind, Severity
 from jepsen_like.application.measuring.measurements import Measurements
@@ -82,6 +83,7 @@ class Criteria:
     allowed: Sequence[tuple[str, str | None]] = ()
     usual_replicas: int = 3
     input_topic: str | None = None
+    broker_access: BrokerAccess = attrs.field(factory=BrokerAccess)
     outputs: Outputs | None = None
     """Their guarantee allows some findings."""
 

@@ -2,7 +2,7 @@
 
 Nodes and clients run in sessions of their own, so no signal to the run reaches them, and a paused or frozen process cannot notice that the
 run has exited. The reaper reads process ids from a pipe. The pipe closes when the run exits, even by SIGKILL. The reaper then kills the
-process group of each id, and deletes the run's temporary directory.
+process group of each id, and deletes the run's temporary directory, or says that it could not.
 
 Invariant: the reaper does not signal an id that another process has reused.
 """
@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import shlex
 import shutil
 import signal
 import subprocess
@@ -78,7 +79,19 @@ def _reap(directory: str) -> None:
     deadline = time.monotonic() + _EXIT_TIMEOUT_S
     while any(map(is_alive, watched)) and time.monotonic() < deadline:  # A node that still runs could create files again.
         time.sleep(0.01)
+    _delete(directory)
+
+
+def _delete(directory: str) -> None:
+    """Deletes as much of a directory as possible, and warns if something remains, such as the files of a container's user."""
     shutil.rmtree(directory, ignore_errors=True)
+    try:
+        shutil.rmtree(directory)  # The second attempt only finds the reason.
+    except FileNotFoundError:
+        pass
+    except OSError as error:
+        advice = f"If a container has written these files as another user, delete them with: sudo rm -r {shlex.quote(directory)}"
+        sys.stderr.write(f"Warning: the run could not delete all files in {directory} ({error.strerror or error}). {advice}\n")
 
 
 if __name__ == "__main__":

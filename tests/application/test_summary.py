@@ -10,6 +10,7 @@ import pytest
 from click.testing import CliRunner
 
 from jepsen_like.application import kinds
+from jepsen_like.application.diagnosis.broker_access import BrokerAccess
 from jepsen_like.application.libraries import lines_for, wrapper_of
 from jepsen_like.application.measuring.setup_problems import SetupProblem, Symptom
 from jepsen_like.application.observations import Rejection
@@ -147,3 +148,20 @@ def test_list_of_faults_separates_its_columns_and_has_no_empty_heading() -> None
     text = CliRunner().invoke(commands, ["chaos", "--list"]).output
     assert [line for line in text.splitlines() if line.startswith("  ") and "  " not in line.strip()] == []
     assert re.findall(r"(?m)^\S.*:\n\n", text) == []
+
+
+@pytest.mark.parametrize(
+    ("engine", "advertised_host", "port", "advice"),
+    [
+        ("docker", None, 19093, "Add --advertise host.docker.internal"),
+        ("podman", None, 19093, "Add --advertise host.containers.internal"),
+        (None, None, 19093, "If it runs in a container or a virtual machine, set --advertise"),
+        ("docker", "10.0.0.7", 19093, "It cannot reach the brokers at 10.0.0.7"),
+        ("docker", None, 5432, "such as a database"),
+    ],
+)
+def test_refused_connection_is_judged_by_its_port(engine: str | None, advertised_host: str | None, port: int, advice: str) -> None:
+    log = f"%3|1.2|FAIL|rdkafka#consumer-1| Connect to ipv4#127.0.0.1:{port} failed: Connection refused"
+    problem = SetupProblem(symptom=Symptom.NO_REQUEST, text="It failed.", log_name="application.log", log=log)
+    access = BrokerAccess(ports=[19093], advertised_host=advertised_host, engine=engine)
+    assert advice in Run().verdict(Ending(setup_problem=problem), Criteria(broker_access=access)).reason

@@ -100,3 +100,10 @@ def test_frozen_client_is_replaced_and_its_successor_sends_new_values(tmp_path: 
                 assert load.finish() is None
     assert load.notes == ["The process of producer-1 was frozen for 30 s, and was replaced."]
     assert check(read_history(tmp_path / "history.jsonl")).outcome is Outcome.VALID
+
+
+def test_reaper_names_a_directory_that_it_cannot_delete(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
+    # Root can delete the files of any user, but the reaper does not follow a link.
+    (tmp_path / "scratch").symlink_to(tmp_path)
+    Reaper(tmp_path / "scratch").close()
+    assert f"could not delete all files in {tmp_path / 'scratch'}" in capfd.readouterr().err

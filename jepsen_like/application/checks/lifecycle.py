@@ -24,11 +24,12 @@ _FENCING_CODES = (
 _LONG_INSTANCE_FAULTS = ("kill-instance-in-outage", "pause-instance")
 _SIGNAL_BASE = 128
 """A shell, the JVM and a container engine report a signal as this number plus that of the signal."""
-_COMPOSE_CANCELLED = 130
+COMPOSE_CANCELLED = 130
 """Docker Compose exits with this code after SIGTERM, even if every container has shut down gracefully."""
-_GRACEFUL_CODES = (0, -signal.SIGTERM, _SIGNAL_BASE + signal.SIGTERM, _COMPOSE_CANCELLED)
+_GRACEFUL_CODES = (0, -signal.SIGTERM, _SIGNAL_BASE + signal.SIGTERM, COMPOSE_CANCELLED)
 _KILLED_BY_ENGINE = _SIGNAL_BASE + signal.SIGKILL
 """The exit code of a container that `docker stop` had to kill."""
+SURVIVOR_ADVICE = "The run cannot stop it, so stop it yourself. If it runs in a container, name that with --container next time."
 
 
 def check_processes(seen: Observations) -> Iterator[Incident]:
@@ -127,9 +128,12 @@ def _check_successful_exit(seen: Observations, process: Process) -> Iterator[Inc
 
 def _check_shutdown(seen: Observations, process: Process) -> Iterator[Incident]:
     """Reports a process that failed after SIGTERM, or had to be killed."""
-    if process.exit_code in _GRACEFUL_CODES:
+    if process.has_survived:
+        kind = kinds.IGNORED_SIGTERM
+        outcome = f"its command ended, but its clients kept sending requests. {SURVIVOR_ADVICE}"
+    elif process.exit_code in _GRACEFUL_CODES:
         return
-    if process.exit_code is None:
+    elif process.exit_code is None:
         kind = kinds.IGNORED_SIGTERM
         outcome = f"was killed {GRACE_S:.0f} s later."
     elif process.exit_code == _KILLED_BY_ENGINE:

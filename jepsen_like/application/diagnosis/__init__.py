@@ -2,5 +2,6 @@
 
 - `gaps`: after which fault the output began to lack inputs.
 - `causes`: why an input is missing, repeated or out of order. `timelines` tells what happened to one input.
-- `setup_advice`: which option is likely to solve a problem that appeared before any fault.
+- `setup_advice`: which option is likely to solve a problem that appeared before any fault. `broker_access` has the advice about
+  containers.
 """

@@ -10,11 +10,13 @@ import attrs
 from jepsen_like.application.activity import moved_times
 from jepsen_like.application.checks.evidence import why_no_records
 from jepsen_like.application.checks.losses import in_other_topics
+from jepsen_like.application.diagnosis.broker_access import BrokerAccess
 from jepsen_like.application.logs import Logs
 from jepsen_like.application.measuring.setup_problems import SetupProblem, Symptom
 from jepsen_like.application.observations import End, Observations
 from jepsen_like.application.outputs.topics import SentRecord
 from jepsen_like.application.pipeline import Traces
+from jepsen_like.application.verdict import Criteria
 
 _MAX_TOPICS = 10
 _INPUT_TOPIC_ADVICE = "Name its input with --input-topic, which is `topic` under [input] in a file."
@@ -59,15 +61,16 @@ _ADVICE_BY_SYMPTOM = {
 }
 
 
-def with_advice(problem: SetupProblem, seen: Observations, logs: Logs, traces: Traces | None, *, input_topic: str | None) -> SetupProblem:
+def with_advice(problem: SetupProblem, seen: Observations, logs: Logs, traces: Traces | None, criteria: Criteria) -> SetupProblem:
     """Returns the problem together with its remedy, if one is known."""
-    from_log = _advice_from_log(problem.complaints, seen)
-    other_input = _wrong_input_topic(seen, input_topic)
+    access = criteria.broker_access
+    from_log = _advice_from_log(problem.complaints, seen, access)
+    other_input = _wrong_input_topic(seen, criteria.input_topic)
     match problem.symptom:
         case Symptom.EXITED:
             advice = from_log
         case Symptom.NO_REQUEST:
-            advice = other_input or from_log or _no_request_advice(problem, seen)
+            advice = other_input or from_log or _no_request_advice(problem, seen, access)
         case Symptom.NO_RECORDS:
             advice = other_input or why_no_records(seen, moved_times(seen)) or ""
         case Symptom.NO_OUTPUT if traces is not None:
@@ -82,14 +85,15 @@ def with_advice(problem: SetupProblem, seen: Observations, logs: Logs, traces: T
     return attrs.evolve(problem, advice=advice)
 
 
-def _no_request_advice(problem: SetupProblem, seen: Observations) -> str:
+def _no_request_advice(problem: SetupProblem, seen: Observations, access: BrokerAccess) -> str:
     if seen.requests:
         return "It has connected to the brokers. If it only starts slowly, raise --start-timeout."
     if problem.last_error:
-        return "It never connected to a broker."
+        return f"It never connected to a broker. {access.hint()}".strip()
     if seen.processes and all(process.end is End.EXITED for process in seen.processes):
         return _DETACHED_ADVICE
-    return f"It never connected to a broker. {_BOOTSTRAP_ADVICE} If it only starts slowly, raise --start-timeout."
+    sentences = ["It never connected to a broker.", access.hint(), _BOOTSTRAP_ADVICE, "If it only starts slowly, raise --start-timeout."]
+    return " ".join(filter(None, sentences))
 
 
 def no_output_advice(seen: Observations, logs: Logs, traces: Traces, *, from_log: str = "") -> str:
@@ -144,7 +148,9 @@ def _topics_of(records_by_id: Mapping[str, Sequence[SentRecord]]) -> list[str]:
     return sorted(topics)
 
 
-def _advice_from_log(complaints: Sequence[str], seen: Observations) -> str:
+def _advice_from_log(complaints: Sequence[str], seen: Observations, access: BrokerAccess) -> str:
+    if not seen.requests and (advice := access.advice_from_log(complaints)):
+        return advice
     text = "\n".join(complaints)
     for pattern, advice in _ADVICE_BY_LOG_PATTERN.items():
         # An application that has got no record cannot have rejected one.

@@ -45,7 +45,7 @@ class Container:
         return f"{status} 2>/dev/null | grep -q -e running -e paused"
 
     def remove_command(self) -> str:
-        """Returns a command that frees the name for the next start.
+        """Returns a command that frees the name for the next start, and deletes the container's anonymous volumes as `run --rm` does.
 
         The engine rejects the removal while it is itself removing a container of `run --rm`, so the command repeats it until the
         container is gone.
@@ -53,7 +53,7 @@ class Container:
         return f"""
             attempts=0
             while {self.exists_command()}; do
-                {self._call("rm -f")} && exit
+                {self._call("rm -f -v")} && exit
                 attempts=$((attempts + 1))
                 [ $attempts -lt {_REMOVAL_TIMEOUT_S} ] || exit 1
                 sleep 1
@@ -83,8 +83,13 @@ def is_valid_name(name: str) -> bool:
     return _VALID_NAME.fullmatch(name) is not None
 
 
+def engine_named_by(run_command: str) -> str | None:
+    """Returns the engine whose program a command calls, if there is one."""
+    named = re.search(r"\b(docker|podman)(-compose)?(?=\s)", run_command)
+    return named[1] if named else None
+
+
 def engine_for(run_command: str) -> str | None:
     """Returns the engine that a command names, or else the first one that is installed."""
-    if named := re.search(r"\b(docker|podman)(-compose)?(?=\s)", run_command):
-        return named[1]
-    return next((engine for engine in ENGINES if shutil.which(engine)), None)
+    installed = (engine for engine in ENGINES if shutil.which(engine))
+    return engine_named_by(run_command) or next(installed, None)

@@ -8,7 +8,7 @@ own clients use the first listener.
 from __future__ import annotations
 
 import random
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 import attrs
 
@@ -29,6 +29,7 @@ class Listeners:
 
     bootstrap: Mapping[int, str]
     bound_host: str
+    ports: Sequence[int]
 
     @property
     def instances(self) -> dict[str, int]:
@@ -48,14 +49,15 @@ def add_listeners(cluster: Nodes, instances: int, *, advertised_host: str | None
     nodes = cluster.layout.nodes
     host = advertised_host or HOST
     bound_host = listening_host(host)
-    ports = iter(_take_ports(cluster, instances * len(nodes), bound_host=bound_host, first_port=first_port))
+    ports = _take_ports(cluster, instances * len(nodes), bound_host=bound_host, first_port=first_port)
+    unused_ports = iter(ports)
 
     bootstrap = {}
     ports_by_node: dict[int, dict[str, int]] = {node.node_id: {} for node in nodes}
     for instance in range(1, instances + 1):
         addresses = []
         for node in nodes:
-            port = next(ports)
+            port = next(unused_ports)
             ports_by_node[node.node_id][listener_of(instance)] = port
             addresses.append(str(HostPort(host, port)))
         bootstrap[instance] = ",".join(addresses)
@@ -63,7 +65,7 @@ def add_listeners(cluster: Nodes, instances: int, *, advertised_host: str | None
     for node in nodes:
         _add_to_settings(node, ports_by_node[node.node_id], bound_host=bound_host, advertised_host=host)
     cluster.tested_listeners = [listener_of(instance) for instance in bootstrap]
-    return Listeners(bootstrap=bootstrap, bound_host=bound_host)
+    return Listeners(bootstrap=bootstrap, bound_host=bound_host, ports=ports)
 
 
 def _take_ports(cluster: Nodes, count: int, *, bound_host: str, first_port: int | None) -> range:

@@ -22,7 +22,9 @@ import attrs
 from jepsen_like.application import activity, kinds
 from jepsen_like.application.analysis import analyze
 from jepsen_like.application.capture_files import LiveCaptures, read_captures
+from jepsen_like.application.checks.lifecycle import COMPOSE_CANCELLED, SURVIVOR_ADVICE
 from jepsen_like.application.coverage import shortcut_texts
+from jepsen_like.application.diagnosis.broker_access import BrokerAccess
 from jepsen_like.application.faults.fail_fast import FailedFast, FailFast
 from jepsen_like.application.faults.instance_faults import InstanceFaults
 from jepsen_like.application.faults.plan_trials import follow_trials, has_trials
@@ -47,6 +49,7 @@ from jepsen_like.application.reports.report import Report
 from jepsen_like.application.running.brokers import configure_cluster, create_topics
 from jepsen_like.application.running.catch_up import CatchUp
 from jepsen_like.application.running.flow import Flow
+from jepsen_like.application.running.survivors import mark_survivors
 from jepsen_like.application.running.suspicions import Suspicions
 from jepsen_like.application.running.verify import run_verify
 from jepsen_like.application.running.watch import ApplicationEnded, Watch
@@ -145,6 +148,9 @@ class _Run:
             allowed=application.allowed,
             input_topic=application.input.topic if application.input else None,
             outputs=application.outputs,
+            broker_access=BrokerAccess(
+                ports=self._listeners.ports, advertised_host=application.advertised_host, engine=application.container_engine
+            ),
             usual_replicas=int(self.cluster.layout.settings.get("default.replication.factor", options.node_count)),
         )
         self._stopped_s = math.inf
@@ -384,6 +390,7 @@ class _Run:
 
         self._watch.say("Stopping the application with SIGTERM." if is_running else "The application has ended.")
         self._instances.stop()
+        self._warn_of_survivors()
         self._stopped_s = time.time()
         self.ending.unmet += self._instances.problems
 
@@ -391,6 +398,20 @@ class _Run:
             self._read_outputs_after_shutdown(flow)
         if not self._application.verifies_while_running:
             self._verify(as_application=True)
+
+    def _warn_of_survivors(self) -> None:
+        """Says which instances have outlived their commands, or may have."""
+        mark_survivors(self._watch, [instance.process for instance in self._instances.all])
+        engine = self._application.container_engine if self._application.controls.are_signals else None
+        for instance in self._instances.all:
+            name = self._name_of(instance.number)
+            if instance.process.has_survived:
+                self._watch.say(f"Warning: {name} still runs, although its command has ended. {SURVIVOR_ADVICE}")
+            elif engine is not None and instance.process.exit_code in (None, COMPOSE_CANCELLED):
+                self._watch.say(
+                    f"Warning: the {engine} command of {name} has ended, but its container may still run. "
+                    f"Check that with `{engine} ps`. With --container, the run stops the container itself."
+                )
 
     def _read_outputs_after_shutdown(self, flow: Flow) -> None:
         flow.read_after_shutdown()

@@ -23,6 +23,17 @@ def test_the_lock_file_pins_every_declared_dependency_to_an_allowed_version() ->
         assert any(version in declared.specifier for version in versions), f"{declared}: run `make lock`"
 
 
+def test_the_runtime_lock_has_every_runtime_dependency_in_the_version_of_the_lock_file() -> None:
+    def pins_in(path: str) -> set[str]:
+        return {line.partition(" ;")[0] for line in (ROOT / path).read_text().splitlines() if not line.startswith("#")}
+
+    runtime_pins = pins_in("scripts/runtime.lock")
+    assert runtime_pins <= pins_in("requirements.lock"), "run `make lock`"
+    dependencies = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"]
+    declared_names = {canonicalize_name(Requirement(each).name) for each in dependencies}
+    assert declared_names <= {pin.partition("==")[0] for pin in runtime_pins}, "run `make lock`"
+
+
 @pytest.mark.slow
 def test_the_repository_has_no_symbolic_links(repository: Path) -> None:
     assert [line for line in run("git", "ls-files", "--stage", cwd=repository).splitlines() if line.startswith("120000")] == []

@@ -42,7 +42,7 @@ def test_the_editable_wheel_installs_what_the_build_backend_would(tmp_path):
 
 @pytest.mark.parametrize(
     ("uv_exit_code", "variables", "expected"),
-    [(0, {}, ["uv"]), (1, {}, ["uv", "pip"]), (0, {"RAFTKAFKA_INSTALLER": "pip"}, ["pip"])],
+    [(0, {}, ["uv"]), (1, {}, ["uv", "pip", "pip"]), (0, {"RAFTKAFKA_INSTALLER": "pip"}, ["pip", "pip"])],
 )
 def test_uv_is_preferred_and_pip_is_the_fallback(tmp_path, uv_exit_code, variables, expected):
     shutil.copytree(ROOT / "scripts", tmp_path / "scripts")

@@ -287,7 +287,10 @@ fast-tests: $(VENV)/.dev
 fast-tests-of-the-rest: $(VENV)/.dev
 	@$(FAST) $(call setting,T) $(if $(filter tests,$(T)),$(addprefix --ignore ,$(HALF)))
 
-.PHONY: test-install test-lowest test-live-tools test-disks
+.PHONY: test-install test-lowest test-live-tools test-disks test-containers
+test-containers: $(VENV)/.dev ## test the image on the engine that DOCKER_HOST names
+	@TEST_CONTAINERS=1 $(PY) -m pytest -rsP tests/containers
+
 test-live-tools: $(VENV)/.dev ## compare with Apache Kafka's tools, not stored output
 	@$(PYTEST) $(BY_FILE) --apache-tools=live -m stored_output tests/tools
 

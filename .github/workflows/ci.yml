@@ -50,7 +50,7 @@ jobs:
           distribution: temurin
           java-version: "21"
       - run: make ${{ matrix.target }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: ${{ !cancelled() }}
         with:
           name: durations-${{ matrix.target }}-${{ matrix.platform.os }}-${{ matrix.platform.python }}
@@ -72,7 +72,7 @@ jobs:
           distribution: temurin
           java-version: "21"
       - run: make test-lowest
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: ${{ !cancelled() }}
         with:
           name: durations-test-lowest

@@ -24,7 +24,7 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.13"
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v6
         with:
           node-version: "22"
       - run: make docs SITE_URL=../
@@ -32,7 +32,7 @@ jobs:
         env:
           LESSONS: ${{ vars.LESSONS_FOLDER }}
         run: .venv/bin/raftkafka site --output site --manual build/manual ${LESSONS:+--lessons "$LESSONS"}
-      - uses: actions/upload-pages-artifact@v4
+      - uses: actions/upload-pages-artifact@v5
         with:
           path: site
 
@@ -48,4 +48,4 @@ jobs:
       url: ${{ steps.deployment.outputs.page_url }}
     steps:
       - id: deployment
-        uses: actions/deploy-pages@v4
+        uses: actions/deploy-pages@v5

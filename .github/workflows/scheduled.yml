@@ -85,6 +85,28 @@ jobs:
       # Each run tries new seeds. The name of a failed test has its seed.
       - run: make test-disks COUNT=30 SEED=${{ github.run_number }}000
 
+  containers:
+    name: make test-containers
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.13"
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: "21"
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          cache: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: "22"
+      - run: make test-containers
+
   chaos:
     name: make ${{ matrix.target }}
     runs-on: ubuntu-latest
@@ -110,13 +132,13 @@ jobs:
         with:
           go-version: stable
           cache: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v6
         with:
           node-version: "22"
       - name: Install Maven and PostgreSQL's server programs
         run: sudo apt-get update -q && sudo apt-get install -q -y --no-install-recommends maven postgresql
       - run: make ${{ matrix.target }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: reports-${{ matrix.target }}

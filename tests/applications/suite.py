@@ -45,7 +45,6 @@ APPLICATIONS = {
         Application("one-replica", "confluent-kafka", "too-few-replicas"),
         Application("slow-commits", "confluent-kafka", "input-lost", "committed-before-processing"),
         Application("slow-start", "confluent-kafka", "input-lost", "output-truncated"),
-        Application("in-container", "confluent-kafka", "input-lost", "committed-before-processing"),
         Application("marked-before-work", "confluent-kafka", "input-lost", "skipped-redelivery"),
         Application("flush-timeout", "confluent-kafka", "input-lost", "committed-before-acknowledgement"),
         Application("dead-poll-loop", "confluent-kafka", "stopped-working"),

@@ -1,4 +1,4 @@
-"""Writes an invoice for each order. It runs in a container of a stand-in engine, so a signal to the `docker` command does not kill it.
+"""Writes an invoice for each order. It runs in a container, so a signal to the `docker` command does not kill it.
 
 The bug: the service commits each batch before it processes it. Only a kill that reaches the container loses the batch.
 """

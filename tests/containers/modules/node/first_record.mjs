@@ -1,0 +1,25 @@
+// Starts the image with Testcontainers, and produces and consumes a record. With `zookeeper`, it asks for that mode instead.
+import { KafkaContainer } from "@testcontainers/kafka";
+import { Kafka } from "kafkajs";
+
+const [image, mode] = process.argv.slice(2);
+
+const began = performance.now();
+const container = mode === "kraft" ? new KafkaContainer(image) : new KafkaContainer(image).withZooKeeper("zookeeper", 2181);
+const kafka = await container.start();
+try {
+  const client = new Kafka({ brokers: [`${kafka.getHost()}:${kafka.getMappedPort(9093)}`] });
+  const producer = client.producer();
+  await producer.connect();
+  await producer.send({ topic: "orders", messages: [{ value: "first" }] });
+  console.log(`first record after ${((performance.now() - began) / 1000).toFixed(2)} s`);
+  await producer.disconnect();
+
+  const consumer = client.consumer({ groupId: "test" });
+  await consumer.subscribe({ topic: "orders", fromBeginning: true });
+  const value = await new Promise((resolve) => consumer.run({ eachMessage: async ({ message }) => resolve(message.value) }));
+  console.log(`consumed ${value}`);
+  await consumer.disconnect();
+} finally {
+  await kafka.stop();
+}

@@ -92,8 +92,12 @@ def _metadata_rule(fault: ActiveFault, target: Target, **effect: object) -> Resp
 
 
 def _steering_rules(fault: ActiveFault, target: Target, rule: ResponseRule) -> dict[int, ResponseRule]:
-    """Returns the target's rule, and the one that drops the Metadata requests to the other nodes."""
-    drop_fields = {"api_key": int(ApiKey.METADATA), "listeners": fault.nodes.tested_listeners, "lost": True}
+    """Returns the target's rule, and the one that drops the Metadata requests to the other nodes.
+
+    That rule resets the connection. A healthy broker closes a new connection in an orderly way only if it requires SASL, and franz-go
+    therefore takes that for a configuration error and gives up.
+    """
+    drop_fields = {"api_key": int(ApiKey.METADATA), "listeners": fault.nodes.tested_listeners, "lost": True, "resets": True}
     drop = ResponseRule(nodes=frozenset(fault.others(target.nodes)), fields={**drop_fields, "tally": f"{counter_file(fault)}-dropped"})
     return {fault.record.number: rule, extra_rule_id(fault, 1): drop}
 

@@ -26,6 +26,8 @@ class Flush:
 class CloseConnection:
     connection: Connection
     reason: str
+    resets: bool = False
+    """Whether the peer gets a TCP reset instead of the end of the stream."""
 
 
 @attrs.frozen

@@ -221,7 +221,10 @@ class NodeDriver:
                 assert type(stream) is FrameStream
                 stream.send(effect.connection.out)  # the responses to earlier requests
                 effect.connection.out.clear()
-                stream.close(effect.reason)
+                if effect.resets:
+                    stream.reset(effect.reason)
+                else:
+                    stream.close(effect.reason)
             case Halt():
                 raise NodeHalted(effect.reason)
             case Flush() | SendOnLink():

@@ -65,6 +65,8 @@ class FaultRule:
     late_ms: int = 0
     lost: bool = False
     """Whether the connection is closed instead of sending the response."""
+    resets: bool = False
+    """Whether the connection of a lost request ends with a TCP reset, as after a failure of the network."""
     carried_out: bool = False
     """Whether the node executes the request even though the client gets an error or no response."""
     parks: bool = False
@@ -107,6 +109,7 @@ class _HeldResponse:
     response: ResponseSlot
     late_ms: int
     lost: bool
+    resets: bool
     alter: Callable[[Sequence[Buffer]], bytes] | None
     due_ms: int | None = None
     """The time at which to release the response. It is set when the node has completed the response."""
@@ -167,7 +170,10 @@ class FaultInjectingNode(NodeWrapper):
             return
         late_ms = sum(rule.late_ms for rule in rules)
         alter = partial(request.response_with, errors) if errors else _metadata_change(rules, request)
-        self._held.append(_HeldResponse(connection=conn, gate=gate, response=response, late_ms=late_ms, lost=lost, alter=alter))
+        resets = any(rule.resets for rule in rules)
+        self._held.append(
+            _HeldResponse(connection=conn, gate=gate, response=response, late_ms=late_ms, lost=lost, resets=resets, alter=alter)
+        )
 
     def _errors(self, rules: Sequence[FaultRule], request: ClientRequest) -> tuple[dict[TopicKey, ErrorCode], set[TopicKey]]:
         """Returns the error for each part of a request that gets one, and those of these parts that the node must not execute."""
@@ -203,7 +209,7 @@ class FaultInjectingNode(NodeWrapper):
             if held.due_ms is None or held.due_ms > now_ms:
                 waiting.append(held)
             elif held.lost:
-                own.append(CloseConnection(held.connection, LOST))
+                own.append(CloseConnection(held.connection, LOST, resets=held.resets))
             else:
                 if held.alter is not None:
                     held.response.buffers = [held.alter(held.response.buffers or ())]

@@ -13,9 +13,11 @@ from confluent_kafka import Consumer, TopicPartition
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
-from raftkafka.protocol.messages.metadata import MetadataRequestTopic, MetadataResponse
+from raftkafka.protocol.api_keys import ApiKey
+from raftkafka.protocol.framing import encode_request
+from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
 from raftkafka.testing import Cluster, ClusterError
-from tests.testing.raw_metadata import metadata_from
+from tests.testing.raw_metadata import VERSION, metadata_from
 from tests.testing.test_cluster import send
 
 pytestmark = pytest.mark.cluster
@@ -88,6 +90,17 @@ def test_incomplete_metadata_lacks_the_topic_however_it_is_requested(cluster: Cl
         (by_id,) = response_of(cluster, 2, [MetadataRequestTopic(name=None, topic_id=topic_id)]).topics
         assert (by_id.error_code, by_id.topic_id) == (ErrorCode.UNKNOWN_TOPIC_ID, topic_id)
     assert partition_on(cluster, 2) == before
+
+
+def test_other_brokers_reset_the_connection_of_a_metadata_request(cluster: Cluster) -> None:
+    """An orderly close of a new connection would look like a broker that requires SASL."""
+    request = encode_request(ApiKey.METADATA, VERSION, 1, "billing", MetadataRequest(topics=[]))
+    with cluster.inject("incomplete-metadata n2 topic=orders"):
+        for _ in range(2):  # The first connection may meet the reset with which the fault begins.
+            with socket.create_connection(address_of(cluster, 1), timeout=TIMEOUT_S) as connection:
+                connection.sendall(request)
+                with pytest.raises(ConnectionResetError):
+                    connection.recv(1)
 
 
 def test_broker_leads_at_another_port_and_then_returns_to_its_own(cluster: Cluster) -> None:

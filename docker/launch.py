@@ -36,7 +36,8 @@ def main(config_path: str) -> None:
     # The node does not wait for children. With this setting, which the node inherits, the child leaves no zombie.
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
     if os.fork() != 0:
-        os.execvp("raftkafka", ["raftkafka", "broker", config_path])
+        # The script `raftkafka` would start a shell, which resets that setting.
+        os.execv(sys.executable, [sys.executable, "-P", "-m", "raftkafka.cli.main", "broker", config_path])
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     announce_readiness(config_path, node_pid)
 
@@ -85,6 +86,9 @@ def responds(listener: ListenerEndpoint, config: BrokerConfig) -> bool:
     host = LOOPBACK_OF_WILDCARD.get(listener.host, listener.host)
     try:
         connection = socket.create_connection((host, listener.port))
+        if not config.is_broker:  # A controller has no clients, so it is ready as soon as other nodes can connect.
+            connection.close()
+            return True
         if uses_tls(listener):
             connection = tls_context(listener, config).wrap_socket(connection)
         with connection:

@@ -5,7 +5,11 @@ import { Kafka } from "kafkajs";
 const [image, mode] = process.argv.slice(2);
 
 const began = performance.now();
-const container = mode === "kraft" ? new KafkaContainer(image) : new KafkaContainer(image).withZooKeeper("zookeeper", 2181);
+const container = new KafkaContainer(image);
+if (mode === "zookeeper") {
+  // The module does not show the container's log by itself.
+  container.withZooKeeper("zookeeper", 2181).withLogConsumer((stream) => stream.on("data", console.log));
+}
 const kafka = await container.start();
 try {
   const client = new Kafka({ brokers: [`${kafka.getHost()}:${kafka.getMappedPort(9093)}`] });

@@ -4,13 +4,21 @@ import sys
 import time
 
 from confluent_kafka import Consumer, Producer
-from testcontainers.kafka import KafkaContainer
+from testcontainers.community.kafka import KafkaContainer
 
 IMAGE, MODE = sys.argv[1:]
 
+if MODE == "zookeeper":
+    # The module's error does not quote the container's log, and `with` would remove the container.
+    kafka = KafkaContainer(IMAGE)
+    try:
+        kafka.start()
+    finally:
+        print(*kafka.get_logs())
+        kafka.stop()
+
 began_s = time.monotonic()
-container = KafkaContainer(IMAGE).with_kraft() if MODE == "kraft" else KafkaContainer(IMAGE)
-with container as kafka:
+with KafkaContainer(IMAGE).with_kraft() as kafka:
     producer = Producer({"bootstrap.servers": kafka.get_bootstrap_server()})
     producer.produce("orders", b"first")
     assert producer.flush(60) == 0

@@ -120,6 +120,8 @@ def no_output_advice(seen: Observations, logs: Logs, traces: Traces, *, from_log
 def _missing_output_advice(seen: Observations, logs: Logs, traces: Traces) -> str:
     expectation = traces.pipeline.expectation
     missing = {record_id for record_id in traces.fed if not expectation.is_met_by(traces.appearances.get(record_id, ()))}
+    if not missing:
+        return "They arrived later, so raise --catch-up."
     if missing <= traces.appearances.keys():
         return f"They have fewer records than declared, which is that {expectation}. Check --output-match and --output-count."
     if others := _topics_of(in_other_topics(seen, logs, traces, missing)):

@@ -94,7 +94,7 @@ class Sampling:
         def is_over() -> bool:
             # The inputs before the sample count as progress too, because a slow application works on those first.
             progress_s = max(began_s, self._flow.last_arrival_s(sent_until_s=self._sample[-1].sent_s))
-            return self._has_arrived() or time.time() - progress_s > self._patience_s()
+            return self._has_arrived() or self._flow.read_s - progress_s > self._patience_s()
 
         self._watch.wait(is_over, timeout_s=math.inf, doing=lambda: f"waiting for the output of {counted(self._missing_count(), 'input')}")
         if self._has_arrived():

@@ -57,10 +57,17 @@ class CatchUp:
                 logs = Logs(seen)
                 self._note_progress(seen, logs)
                 work_left = self._work_left(seen, logs)
-                left_s = deadline_s(self._application, seen, began_s=self._began_s, progress_s=self._progress_s) - time.time()
-            if work_left is None or left_s <= 0:
+                until_s = deadline_s(self._application, seen, began_s=self._began_s, progress_s=self._progress_s)
+            if work_left is None or self._checked_s() >= until_s:
                 return
+            left_s = max(0.0, until_s - time.time())
             self._watch.sleep(_CHECK_INTERVAL_S, doing=f"catching up for another {left_s:.0f} s at most; {work_left}")
+
+    def _checked_s(self) -> float:
+        """Returns the time up to which the run knows the application's progress. A limit that the user has set applies regardless."""
+        if self._flow is None or self._application.catch_up_s is not None:
+            return time.time()
+        return self._flow.read_s
 
     def _note_progress(self, seen: Observations, logs: Logs) -> None:
         """Counts the outstanding work, and notes the time if it has shrunk. The verdict needs to know when the output last grew."""

@@ -44,6 +44,8 @@ class Flow:
         self.outputs = outputs
         self.expectation = expectation_of(outputs or Outputs())
         self.appearances: Appearances = {}
+        self.read_s = 0.0
+        """When the reading of `appearances` began. A slow output command runs rarely, so that may be long ago."""
         self.feeder = Feeder(source, bootstrap=bootstrap, start_command=self._start_input_command)
         self.pacer = Pacer(self.feeder, source, faults_s=faults_s)
         self.command_readers: list[CommandReader] = []
@@ -168,6 +170,9 @@ class Flow:
     def refresh(self) -> None:
         """Reads the outputs, and adjusts the input rate to the application's progress."""
         accepted_count = len(self.accepted())
+        # A command that fails shows nothing newer, however long the run waits for it.
+        working_readers = [reader for reader in self.command_readers if reader.failure is None]
+        self.read_s = min([time.time(), *(reader.read_s for reader in working_readers)])
         with self._watch.now() as seen:
             logs = Logs(seen)
             self._search_topics(seen)

@@ -64,9 +64,9 @@ services:
     tmpfs: /var/lib/kafka/data
     healthcheck:
       test: ["CMD", "nc", "-z", "localhost", "9080"]
-      interval: 5s
+      interval: 10s
       timeout: 10s
-      start_period: 30s
+      start_period: 1m
 
 volumes:
   kafka-1:

@@ -83,7 +83,7 @@ def test_container_that_outlives_its_compose_command_is_reported(tmp_path: Path,
     done = chaos(tmp_path, *PIPELINE, "--run", compose_run, "--no-crash", "--faults", "stop", "--time", "5")
     assert list(docker.states().values()) == ["running"]
     assert "the application still runs, although its command has ended" in done.stdout, done.stdout + done.stderr
-    assert "no-graceful-shutdown" in done.stdout
+    assert "no-graceful-shutdown" in json.dumps(report_of(tmp_path))
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="Docker Desktop maps the container's user to the developer")

@@ -65,7 +65,7 @@ def test_clients_in_every_place_work_through_a_kill_a_pause_and_a_disconnection(
         compose("exec", "-T", f"kafka-{node}", *producer_tool, stdin=f"node {node}\n")
     assert "orders" in compose("exec", "-T", "console", "kafka-topics.sh", "--bootstrap-server", "kafka-1:19092", "--list")
     with urllib.request.urlopen(f"http://127.0.0.1:{compose.port_of['9080']}/api/brokers", timeout=WAIT_S) as response:
-        assert "kafka-3" in json.dumps(json.load(response))
+        assert set(map(int, json.load(response))) == NODES
 
     bootstrap = {"bootstrap.servers": ",".join(f"127.0.0.1:{compose.port_of[port]}" for port in ("9092", "9093", "9094"))}
     producer = Producer(bootstrap | {"enable.idempotence": True, "socket.timeout.ms": 5000})

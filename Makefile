@@ -309,7 +309,7 @@ test-lowest: $(VENV)/.dev ## test with the lowest allowed dependency versions | 
 
 .PHONY: chaos-applications chaos-examples chaos-clients
 chaos-applications: $(VENV)/.dev ## test chaos runs on applications with known bugs | SEED=1,2,3
-	@$(PY) -m tests.applications.suite $(call option,SEED,--seeds)
+	@$(PY) -m tests.jepsen_like.buggy_services.suite $(call option,SEED,--seeds)
 
 .PHONY: test-grader
 test-grader: $(VENV)/.dev ## test the projects' grader on designs, bugs and mutants | PROJECT=raft

@@ -18,12 +18,25 @@ from importlib import metadata
 
 import attrs
 
-from raftkafka.cluster.advertising import checked_host, wide_listener_notice
-from raftkafka.cluster.console_process import start_console, stop_console
-from raftkafka.cluster.deletion import DELETION_FILE, delete_cluster
-from raftkafka.cluster.environment import environment_notices
-from raftkafka.cluster.extra_ports import with_extra_ports
+from raftkafka.cluster.damage.metadata_damage import can_elect_leader, quorum_damage, rejoining_report
 from raftkafka.cluster.faults.journal import recorded_faults
+from raftkafka.cluster.folder.deletion import DELETION_FILE, delete_cluster
+from raftkafka.cluster.folder.lock import cluster_lock, remove_empty_directory
+from raftkafka.cluster.folder.node_files import meta_of, write_node_files
+from raftkafka.cluster.folder.registry import clusters_json, clusters_table, forget, known_clusters, remember
+from raftkafka.cluster.folder.repair import (
+    current_layout,
+    locked_cluster,
+    locked_unless_scaling,
+    repaired_layout,
+    report_abandoned_faults,
+    report_deleted_logs,
+    report_deleted_metadata_log,
+    report_emptied_node,
+    report_unfinished_roll,
+    require_logs,
+    restore_security,
+)
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import (
     CLUSTER_FILE,
@@ -38,13 +51,15 @@ from raftkafka.cluster.layout import (
     new_layout,
     save_layout,
 )
-from raftkafka.cluster.lock import cluster_lock, remove_empty_directory
-from raftkafka.cluster.metadata_damage import can_elect_leader, quorum_damage, rejoining_report
-from raftkafka.cluster.node_files import meta_of, write_node_files
+from raftkafka.cluster.network.advertising import checked_host, wide_listener_notice
+from raftkafka.cluster.network.extra_ports import with_extra_ports
+from raftkafka.cluster.network.ports import Reservation, free_range, node_ports
 from raftkafka.cluster.nodes import KilledInShutdown, Nodes
-from raftkafka.cluster.ports import Reservation, free_range, node_ports
-from raftkafka.cluster.process_table import owner_of
-from raftkafka.cluster.processes import (
+from raftkafka.cluster.options.stored_settings import with_racks, with_settings, write_racks
+from raftkafka.cluster.process_control.console_process import start_console, stop_console
+from raftkafka.cluster.process_control.environment import environment_notices
+from raftkafka.cluster.process_control.process_table import owner_of
+from raftkafka.cluster.process_control.processes import (
     ProcessState,
     finish_shutdowns,
     listener_addresses,
@@ -55,23 +70,8 @@ from raftkafka.cluster.processes import (
     send_signal,
     shut_down,
 )
-from raftkafka.cluster.registry import clusters_json, clusters_table, forget, known_clusters, remember
-from raftkafka.cluster.repair import (
-    current_layout,
-    locked_cluster,
-    locked_unless_scaling,
-    repaired_layout,
-    report_abandoned_faults,
-    report_deleted_logs,
-    report_deleted_metadata_log,
-    report_emptied_node,
-    report_unfinished_roll,
-    require_logs,
-    restore_security,
-)
-from raftkafka.cluster.securing import allow_user, is_secured
+from raftkafka.cluster.security.securing import allow_user, is_secured
 from raftkafka.cluster.start_checks import require_usable_files
-from raftkafka.cluster.stored_settings import with_racks, with_settings, write_racks
 
 START_TIMEOUT_S = 60.0
 FAULTED_TIMEOUT_S = 10.0
@@ -223,7 +223,7 @@ def start(*, name: str, node_id: int) -> None:
 
 def status(*, name: str, as_json: bool, watch_s: float | None = None, everything: bool = False) -> bool:
     """Prints nodes, quorum, leaders and ISRs, repeatedly with `watch_s`. Returns whether any node responded."""
-    from raftkafka.cluster.status import status_of, watch
+    from raftkafka.cluster.display.status import status_of, watch
 
     layout = current_layout(name, connects=True)
     if watch_s is not None:
@@ -398,7 +398,7 @@ def _no_majority(layout: ClusterLayout) -> str:
 
 
 def _show_welcome(layout: ClusterLayout, *, ready_s: float | None, console: str | None) -> None:
-    from raftkafka.cluster.screen import nodes_table, welcome
+    from raftkafka.cluster.display.screen import nodes_table, welcome
 
     nodes = nodes_table(layout, Nodes(layout).snapshot())
     print(welcome(layout, nodes=nodes, version=metadata.version("raftkafka"), ready_s=ready_s, console=console))

@@ -30,7 +30,7 @@ from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.formats import NewerFormat, read_own_json
 from raftkafka.base.ids import id_to_text, random_id
 from raftkafka.cluster.hints import advise
-from raftkafka.cluster.port_numbers import controller_port_of as controller_port_of
+from raftkafka.cluster.network.port_numbers import controller_port_of as controller_port_of
 
 DEFAULT_NODES = 3
 DEFAULT_PORT = 9092

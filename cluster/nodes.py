@@ -21,14 +21,14 @@ from typing import TYPE_CHECKING, Protocol
 
 import attrs
 
-from raftkafka.cluster.control_sockets import ControlSockets
 from raftkafka.cluster.faults.conditions import Conditions, Link
 from raftkafka.cluster.faults.fault_files import update_fault_file
-from raftkafka.cluster.fork_server import fastest_launch
+from raftkafka.cluster.folder.node_files import write_node_files
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, cluster_id_in, save_layout
-from raftkafka.cluster.node_files import write_node_files
-from raftkafka.cluster.ports import Reservation
-from raftkafka.cluster.processes import (
+from raftkafka.cluster.network.ports import Reservation
+from raftkafka.cluster.process_control.control_sockets import ControlSockets
+from raftkafka.cluster.process_control.fork_server import fastest_launch
+from raftkafka.cluster.process_control.processes import (
     KILL_TIMEOUT_S,
     SHUTDOWN_STALL_S,
     ForeignCommand,
@@ -47,8 +47,8 @@ from raftkafka.cluster.processes import (
 from raftkafka.faults.kinds import Needs
 
 if TYPE_CHECKING:  # imported on first use, because a command that only sends a signal should start quickly
-    from raftkafka.cluster.snapshot import ClusterView
     from raftkafka.cluster.state.snapshot import Snapshot
+    from raftkafka.cluster.view import ClusterView
 
 RAFTKAFKA, APACHE_KAFKA = "raftkafka", "Apache Kafka"
 
@@ -258,7 +258,7 @@ class Nodes:
         """
         import trio
 
-        from raftkafka.cluster.snapshot import wait_until_ready
+        from raftkafka.cluster.view import wait_until_ready
 
         starting = nodes if starting is None else starting
         began = progressed = time.monotonic()
@@ -282,13 +282,13 @@ class Nodes:
         """Returns the view of each running node, or None for a node that does not respond."""
         import trio
 
-        from raftkafka.cluster.snapshot import all_views
+        from raftkafka.cluster.view import all_views
 
         return trio.run(all_views, [node for node in self.running() if node.node_id not in except_for])
 
     def view(self, *, except_for: Collection[int] = ()) -> ClusterView | None:
         """Returns the most up-to-date node's view of the cluster, or None if no node responds."""
-        from raftkafka.cluster.snapshot import best_view
+        from raftkafka.cluster.view import best_view
 
         return best_view(self.views(except_for=except_for))
 

@@ -4,20 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from raftkafka.cluster.environment import development_environment
-from raftkafka.cluster.hints import advise
-from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout
-from raftkafka.cluster.metadata_damage import has_no_metadata, quorum_damage, rejoining_explanation, voters_of, will_rejoin
-from raftkafka.cluster.node_files import (
+from raftkafka.cluster.damage.metadata_damage import has_no_metadata, quorum_damage, rejoining_explanation, voters_of, will_rejoin
+from raftkafka.cluster.folder.node_files import (
     has_own_data_dir,
     is_formatted_as_observer,
     meta_of,
     write_node_files,
 )
-from raftkafka.cluster.ports import Reservation
-from raftkafka.cluster.process_table import listening_ports
-from raftkafka.cluster.processes import config_overrides, listener_addresses, pid_of
-from raftkafka.cluster.securing import is_migrating
+from raftkafka.cluster.hints import advise
+from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout
+from raftkafka.cluster.network.ports import Reservation
+from raftkafka.cluster.process_control.environment import development_environment
+from raftkafka.cluster.process_control.process_table import listening_ports
+from raftkafka.cluster.process_control.processes import config_overrides, listener_addresses, pid_of
+from raftkafka.cluster.security.securing import is_migrating
 from raftkafka.storage.directories.meta_properties import METADATA_DIRECTORY
 
 

@@ -15,11 +15,11 @@ from pathlib import Path
 import attrs
 
 from raftkafka.cluster.apache_kafka import java_command
+from raftkafka.cluster.folder.node_files import write_node_files
 from raftkafka.cluster.layout import HOST, MAX_NODES, ClusterLayout, NodeLayout, new_layout, save_layout
-from raftkafka.cluster.node_files import write_node_files
+from raftkafka.cluster.network.ports import Reservation, node_ports
 from raftkafka.cluster.nodes import APACHE_KAFKA, Nodes
-from raftkafka.cluster.ports import Reservation, node_ports
-from raftkafka.cluster.processes import launch_program
+from raftkafka.cluster.process_control.processes import launch_program
 
 NAME = "test"
 """The name of every temporary cluster."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import itertools
 import random
 
-from raftkafka.cluster.ports import Reservation, node_ports
+from raftkafka.cluster.network.ports import Reservation, node_ports
 
 _PORTS = range(10_000, 11_000)
 """No cluster chooses these, and the kernel gives them to no outgoing connection."""

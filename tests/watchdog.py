@@ -25,7 +25,7 @@ import psutil
 import pytest
 import trio
 
-from raftkafka.cluster.process_table import output_of
+from raftkafka.cluster.process_control.process_table import output_of
 
 OWNER_VARIABLE = "TEST_PROCESS_OWNER"
 """Marks the processes that this pytest process has started. Nodes are detached, so their parent does not identify them."""

@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from raftkafka.cluster.ports import MAX_SHARES
+from raftkafka.cluster.network.ports import MAX_SHARES
 from raftkafka.operating_system import usable_cpu_count
 
 _CPU_QUOTA = Path("/sys/fs/cgroup/cpu.max")

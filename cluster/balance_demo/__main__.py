@@ -7,8 +7,8 @@ from pathlib import Path
 
 import click
 
-from raftkafka.cluster.output_files import writable_file
-from raftkafka.cluster.repeated_options import StandaloneCommand
+from raftkafka.cluster.options.output_files import writable_file
+from raftkafka.cluster.options.repeated_options import StandaloneCommand
 from raftkafka.operating_system import exit_on_windows
 
 

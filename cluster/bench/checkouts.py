@@ -17,9 +17,9 @@ import psutil
 from raftkafka.base.data_files import CONFIGS
 from raftkafka.cluster import systems
 from raftkafka.cluster.bench.measures import cpu_s_of
-from raftkafka.cluster.environment import isolated_environment
+from raftkafka.cluster.network.ports import free_range
 from raftkafka.cluster.nodes import Nodes
-from raftkafka.cluster.ports import free_range
+from raftkafka.cluster.process_control.environment import isolated_environment
 
 _REPOSITORY = CONFIGS.parent
 _SETTLE_S = 10.0

@@ -24,7 +24,7 @@ from confluent_kafka.cimpl import NewTopic
 
 from raftkafka.cluster.apache_kafka import run_tool
 from raftkafka.cluster.nodes import Nodes
-from raftkafka.cluster.processes import running_pid
+from raftkafka.cluster.process_control.processes import running_pid
 from raftkafka.cluster.waiting import wait_until
 
 READY_TIMEOUT_S = 120

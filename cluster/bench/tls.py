@@ -13,9 +13,9 @@ from pathlib import Path
 
 import attrs
 
-from raftkafka.cluster.certificates import LOCAL_HOSTS, CertificateAuthority
 from raftkafka.cluster.layout import NodeLayout
 from raftkafka.cluster.nodes import Nodes
+from raftkafka.cluster.security.certificates import LOCAL_HOSTS, CertificateAuthority
 from raftkafka.cluster.systems import second_address
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.framing import encode_request

@@ -10,21 +10,21 @@ import trio
 
 from raftkafka.base.errors import PeerError
 from raftkafka.client.connection import RequestFailed
-from raftkafka.cluster.advertising import wide_listener_notice
-from raftkafka.cluster.console_process import restart_console
 from raftkafka.cluster.elastic.enable_security import add_secured_listeners, remove_plaintext_listeners
 from raftkafka.cluster.elastic.reassignment import DEFAULT_THROTTLE
 from raftkafka.cluster.elastic.rolling import roll as roll_nodes
 from raftkafka.cluster.elastic.scaling import scale_in as remove_node
 from raftkafka.cluster.elastic.scaling import scale_out as add_node
 from raftkafka.cluster.elastic.wiping import wipe as wipe_node
-from raftkafka.cluster.extra_ports import with_extra_ports
+from raftkafka.cluster.folder.repair import locked_cluster, restore_security
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import BROKER, ClusterError, ClusterLayout, save_layout
-from raftkafka.cluster.ports import Reservation
-from raftkafka.cluster.processes import finish_shutdowns
-from raftkafka.cluster.repair import locked_cluster, restore_security
-from raftkafka.cluster.securing import is_migrating
+from raftkafka.cluster.network.advertising import wide_listener_notice
+from raftkafka.cluster.network.extra_ports import with_extra_ports
+from raftkafka.cluster.network.ports import Reservation
+from raftkafka.cluster.process_control.console_process import restart_console
+from raftkafka.cluster.process_control.processes import finish_shutdowns
+from raftkafka.cluster.security.securing import is_migrating
 
 
 def scale_out(*, name: str, roles: Sequence[str] = (BROKER,), bytes_per_second: int = DEFAULT_THROTTLE) -> None:

@@ -1,4 +1,4 @@
-"""Reads a cluster snapshot (`raftkafka.cluster.snapshot`) for scaling decisions, and converts it into input for the replica planners.
+"""Reads a node's view of the cluster (`raftkafka.cluster.view`) for scaling decisions, and converts it into input for the replica planners.
 
 Unlike `snapshot.view_of`, this uses a retrying admin client, and adds the ongoing reassignments, replica sizes and cordoned brokers.
 """
@@ -16,9 +16,9 @@ from raftkafka.client.cluster import ClusterClient, Unreachable, open_cluster
 from raftkafka.client.connection import RequestFailed
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, ClusterLayout
-from raftkafka.cluster.processes import ProcessState, process_state
-from raftkafka.cluster.securing import security_of
-from raftkafka.cluster.snapshot import ClusterView, PartitionView, QuorumView, parse_partitions, parse_quorum, quorum_request
+from raftkafka.cluster.process_control.processes import ProcessState, process_state
+from raftkafka.cluster.security.securing import security_of
+from raftkafka.cluster.view import ClusterView, PartitionView, QuorumView, parse_partitions, parse_quorum, quorum_request
 from raftkafka.controller.balancing.replica_plan import PlacedBroker, PlacedPartition
 from raftkafka.protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 from raftkafka.protocol.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse

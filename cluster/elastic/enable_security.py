@@ -22,11 +22,11 @@ import attrs
 from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.text_files import without_bom
 from raftkafka.cluster.elastic.rolling import Restarted, roll
+from raftkafka.cluster.folder.node_files import CONTROLLER_LISTENER, settings_of, with_value, write_node_files
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import HOST, ROLL_FILE, ClusterError, ClusterLayout, NodeLayout, read_state, save_layout
-from raftkafka.cluster.node_files import CONTROLLER_LISTENER, settings_of, with_value, write_node_files
-from raftkafka.cluster.ports import Reservation
-from raftkafka.cluster.securing import (
+from raftkafka.cluster.network.ports import Reservation
+from raftkafka.cluster.security.securing import (
     FOLDER,
     LISTENER,
     MIGRATION_FILE,

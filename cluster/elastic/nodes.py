@@ -8,15 +8,15 @@ import trio
 
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.cluster.elastic.describe import describe_cluster
+from raftkafka.cluster.folder.repair import report_deleted_logs
 from raftkafka.cluster.hints import counted
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout
+from raftkafka.cluster.network.ports import Reservation
 from raftkafka.cluster.nodes import Nodes
-from raftkafka.cluster.ports import Reservation
-from raftkafka.cluster.process_table import end_process
-from raftkafka.cluster.processes import ProcessState, pid_of, process_state, require_started, shut_down
-from raftkafka.cluster.repair import report_deleted_logs
-from raftkafka.cluster.snapshot import ClusterView
+from raftkafka.cluster.process_control.process_table import end_process
+from raftkafka.cluster.process_control.processes import ProcessState, pid_of, process_state, require_started, shut_down
 from raftkafka.cluster.start_checks import require_usable_files
+from raftkafka.cluster.view import ClusterView
 from raftkafka.cluster.waiting import async_wait_until
 
 START_TIMEOUT_S = 60.0

@@ -11,7 +11,7 @@ from raftkafka.client.cluster import ClusterClient
 from raftkafka.cluster.elastic.describe import describe_cluster, raise_on_error
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, NodeLayout
-from raftkafka.cluster.snapshot import ClusterView
+from raftkafka.cluster.view import ClusterView
 from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, Listener
 from raftkafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest
 from raftkafka.tools.command_line.properties_file import read_properties

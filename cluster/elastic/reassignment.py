@@ -19,7 +19,7 @@ from raftkafka.cluster.elastic.progress import ReportProgress, bytes_text
 from raftkafka.cluster.elastic.throttle import Copying, Throttle
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError
-from raftkafka.cluster.snapshot import ClusterView, PartitionView
+from raftkafka.cluster.view import ClusterView, PartitionView
 from raftkafka.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     ReassignablePartition,

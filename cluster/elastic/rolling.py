@@ -21,8 +21,8 @@ from raftkafka.cluster.elastic.describe import client_of, describe_cluster
 from raftkafka.cluster.elastic.progress import progress
 from raftkafka.cluster.elastic.quorum import wait_until_voter
 from raftkafka.cluster.layout import FORMAT_VERSION, ROLL_FILE, ClusterLayout, NodeLayout, read_state
-from raftkafka.cluster.ports import Reservation
-from raftkafka.cluster.processes import ProcessState, pid_of, process_state
+from raftkafka.cluster.network.ports import Reservation
+from raftkafka.cluster.process_control.processes import ProcessState, pid_of, process_state
 from raftkafka.cluster.start_checks import require_restartable
 
 FORGET_AFTER_S = 3600.0

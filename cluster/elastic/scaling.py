@@ -17,7 +17,6 @@ import trio
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NodeId
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.cluster.deletion import delete_node
 from raftkafka.cluster.elastic import nodes
 from raftkafka.cluster.elastic.describe import client_of, describe_cluster, placed_brokers, placed_partitions, raise_on_error
 from raftkafka.cluster.elastic.progress import progress
@@ -25,7 +24,7 @@ from raftkafka.cluster.elastic.quorum import add_voter, remove_voter, require_qu
 from raftkafka.cluster.elastic.reassignment import Target, execute_plan
 from raftkafka.cluster.elastic.shares import shares_table
 from raftkafka.cluster.elastic.throttle import Throttle
-from raftkafka.cluster.extra_ports import with_extra_ports
+from raftkafka.cluster.folder.deletion import delete_node
 from raftkafka.cluster.hints import advise, counted
 from raftkafka.cluster.layout import (
     BROKER,
@@ -37,10 +36,11 @@ from raftkafka.cluster.layout import (
     added_node,
     save_layout,
 )
-from raftkafka.cluster.port_numbers import HIGHEST_PORT
-from raftkafka.cluster.ports import Reservation, node_ports
-from raftkafka.cluster.processes import ProcessState, process_state
-from raftkafka.cluster.snapshot import ClusterView
+from raftkafka.cluster.network.extra_ports import with_extra_ports
+from raftkafka.cluster.network.port_numbers import HIGHEST_PORT
+from raftkafka.cluster.network.ports import Reservation, node_ports
+from raftkafka.cluster.process_control.processes import ProcessState, process_state
+from raftkafka.cluster.view import ClusterView
 from raftkafka.controller.balancing.replica_balance import drain, fair_share
 from raftkafka.controller.balancing.replica_plan import ReplicaPlan
 from raftkafka.protocol.messages.incremental_alter_configs import AlterableConfig, AlterConfigsResource, IncrementalAlterConfigsRequest

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from raftkafka.base.tables import table
 from raftkafka.cluster.elastic.progress import bytes_text
-from raftkafka.cluster.snapshot import ClusterView
+from raftkafka.cluster.view import ClusterView
 
 
 def shares_table(before: ClusterView, after: ClusterView) -> str:

@@ -5,13 +5,13 @@ Invariant: without FORCE, no partition loses its last in-sync replica, and the q
 
 from __future__ import annotations
 
-from raftkafka.cluster.deletion import delete_data, require_own_data
 from raftkafka.cluster.elastic import nodes
 from raftkafka.cluster.elastic.describe import client_of, describe_cluster
 from raftkafka.cluster.elastic.quorum import require_quorum_without
+from raftkafka.cluster.folder.deletion import delete_data, require_own_data
 from raftkafka.cluster.hints import advise, counted
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout
-from raftkafka.cluster.snapshot import ClusterView
+from raftkafka.cluster.view import ClusterView
 
 
 async def wipe(layout: ClusterLayout, *, node_id: int, kill: bool, force: bool) -> None:

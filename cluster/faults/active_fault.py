@@ -31,7 +31,7 @@ from raftkafka.faults.parser import Fault, target_of
 
 if TYPE_CHECKING:
     from raftkafka.client.cluster import ClusterClient
-    from raftkafka.cluster.snapshot import ClusterView
+    from raftkafka.cluster.view import ClusterView
 
 T = TypeVar("T")
 

@@ -16,11 +16,11 @@ from raftkafka.cluster.faults.injector import Injector
 from raftkafka.cluster.faults.journal import Journal
 from raftkafka.cluster.faults.plans import KAFKA_FAILOVER_S, Step
 from raftkafka.cluster.faults.runner import PlanRunner
+from raftkafka.cluster.folder.node_files import settings_of
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, ClusterLayout
-from raftkafka.cluster.node_files import settings_of
 from raftkafka.cluster.nodes import Nodes
-from raftkafka.cluster.settings import is_like_kafka
+from raftkafka.cluster.options.settings import is_like_kafka
 from raftkafka.launcher import fault_signal_ignored
 
 

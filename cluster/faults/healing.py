@@ -15,16 +15,16 @@ import time
 from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 
+from raftkafka.cluster.damage.metadata_damage import can_elect_leader
 from raftkafka.cluster.faults.active_fault import POLL_S, STEP_TIMEOUT_S
 from raftkafka.cluster.faults.injector import RECOVERY_TIMEOUT_S, Injector
 from raftkafka.cluster.faults.journal import Entry, Journal, RecordedFault, Undo
 from raftkafka.cluster.faults.topic_restore import await_reassignments, restore_topics
 from raftkafka.cluster.hints import advise, listed
 from raftkafka.cluster.layout import ClusterError
-from raftkafka.cluster.metadata_damage import can_elect_leader
 from raftkafka.cluster.nodes import KilledInShutdown, Nodes
-from raftkafka.cluster.process_table import is_paused
-from raftkafka.cluster.processes import ProcessState, finish_shutdowns, process_state
+from raftkafka.cluster.process_control.process_table import is_paused
+from raftkafka.cluster.process_control.processes import ProcessState, finish_shutdowns, process_state
 from raftkafka.cluster.waiting import poll_until
 
 INJECTOR_TIMEOUT_S = 2 * STEP_TIMEOUT_S

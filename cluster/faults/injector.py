@@ -30,7 +30,7 @@ from raftkafka.faults.parser import Fault
 
 if TYPE_CHECKING:  # imported on first use, because a command that only sends a signal should start quickly
     from raftkafka.client.cluster import ClusterClient
-    from raftkafka.cluster.snapshot import ClusterView
+    from raftkafka.cluster.view import ClusterView
 
 T = TypeVar("T")
 
@@ -195,7 +195,7 @@ class Injector:
     def view(self) -> ClusterView:
         """Returns the most up-to-date view of the cluster. Raises `ClusterError` if no node responds."""
         from raftkafka.cluster.faults import queries
-        from raftkafka.cluster.snapshot import best_view
+        from raftkafka.cluster.view import best_view
 
         view = best_view(queries.views_of(self.responsive_nodes()))
         if view is None:
@@ -319,7 +319,7 @@ class Injector:
     def _serving(self) -> set[int]:
         """A node's own view and the controller's view must agree, because a paused or isolated node does not know that it was fenced."""
         from raftkafka.cluster.faults import queries
-        from raftkafka.cluster.snapshot import best_view
+        from raftkafka.cluster.view import best_view
 
         views = queries.views_of(self.responsive_nodes())
         best = best_view(views)

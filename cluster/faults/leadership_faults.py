@@ -38,7 +38,7 @@ from raftkafka.faults.parser import target_of
 from raftkafka.protocol.api_keys import FETCH_KEY
 
 if TYPE_CHECKING:
-    from raftkafka.cluster.snapshot import PartitionView
+    from raftkafka.cluster.view import PartitionView
 
 MIN_ISR = "min.insync.replicas"
 _UNCLEAN_KINDS = ("unclean-election", "truncate-and-regrow")

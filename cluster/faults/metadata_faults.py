@@ -27,8 +27,8 @@ from raftkafka.cluster.faults.partition_changes import (
 from raftkafka.cluster.faults.process_faults import shut_down
 from raftkafka.cluster.faults.targets import Target, nodes_text
 from raftkafka.cluster.layout import ClusterError
-from raftkafka.cluster.ports import may_choose
-from raftkafka.cluster.processes import effective_settings, listener_addresses
+from raftkafka.cluster.network.ports import may_choose
+from raftkafka.cluster.process_control.processes import effective_settings, listener_addresses
 from raftkafka.faults import links
 from raftkafka.faults.kinds import Needs
 from raftkafka.faults.parser import target_of

@@ -23,7 +23,7 @@ from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError
 
 if TYPE_CHECKING:
-    from raftkafka.cluster.snapshot import PartitionView
+    from raftkafka.cluster.view import PartitionView
 
 _CLAIMING = threading.Lock()
 

@@ -14,7 +14,7 @@ import attrs
 
 from raftkafka.base.rules import BROKEN_RULES_KEY, NO_RULES, Rules, UnknownRule, names_of, rules_named
 from raftkafka.cluster.layout import ClusterError, NodeLayout
-from raftkafka.cluster.settings import CHOSEN_BY_THE_CLUSTER, broker_settings
+from raftkafka.cluster.options.settings import CHOSEN_BY_THE_CLUSTER, broker_settings
 from raftkafka.faults.kinds import InvalidFault
 from raftkafka.faults.plan_format import PROPERTIES_PREFIX, KeywordLine, replaced_line_notices
 

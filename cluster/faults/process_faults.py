@@ -173,7 +173,7 @@ def stall(fault: ActiveFault) -> None:
 @ACTIONS.register("wipe")
 def wipe(fault: ActiveFault) -> None:
     """Keeps the metadata log and the node's identity, because a voter that has lost its vote must not return as the same voter."""
-    from raftkafka.cluster.deletion import require_own_data
+    from raftkafka.cluster.folder.deletion import require_own_data
 
     target = fault.target()
     for node_id in target.nodes:

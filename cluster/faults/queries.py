@@ -12,8 +12,8 @@ from raftkafka.base.errors import PeerError
 from raftkafka.client.cluster import ClusterClient, open_cluster
 from raftkafka.client.connection import RequestFailed
 from raftkafka.cluster.layout import ClusterError, NodeLayout
-from raftkafka.cluster.securing import security_of
-from raftkafka.cluster.snapshot import ClusterView, all_views
+from raftkafka.cluster.security.securing import security_of
+from raftkafka.cluster.view import ClusterView, all_views
 from raftkafka.tools.errors import ToolError
 
 T = TypeVar("T")

@@ -17,7 +17,7 @@ from raftkafka.faults.parser import COORDINATOR_TOPICS, ZONES, node_ids_in
 
 if TYPE_CHECKING:
     from raftkafka.client.cluster import ClusterClient
-    from raftkafka.cluster.snapshot import ClusterView, PartitionView
+    from raftkafka.cluster.view import ClusterView, PartitionView
 
 T = TypeVar("T")
 

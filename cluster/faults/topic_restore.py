@@ -13,7 +13,7 @@ from raftkafka.cluster.layout import ClusterError
 
 if TYPE_CHECKING:
     from raftkafka.client.cluster import ClusterClient
-    from raftkafka.cluster.snapshot import ClusterView, PartitionView
+    from raftkafka.cluster.view import ClusterView, PartitionView
 
 T = TypeVar("T")
 

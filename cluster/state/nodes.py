@@ -7,7 +7,7 @@ from collections.abc import Collection, Sequence
 
 import attrs
 
-from raftkafka.cluster.processes import ProcessState
+from raftkafka.cluster.process_control.processes import ProcessState
 from raftkafka.cluster.state.reports import NodeReport
 
 

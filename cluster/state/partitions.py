@@ -15,8 +15,8 @@ from collections.abc import Mapping, Sequence
 
 import attrs
 
-from raftkafka.cluster.snapshot import PartitionView
 from raftkafka.cluster.state.nodes import Network
+from raftkafka.cluster.view import PartitionView
 
 
 class PartitionState(enum.StrEnum):

@@ -7,8 +7,8 @@ from collections.abc import Mapping
 import attrs
 
 from raftkafka.cluster.layout import CONTROLLER
-from raftkafka.cluster.processes import ProcessState
-from raftkafka.cluster.snapshot import ClusterView, PartitionView
+from raftkafka.cluster.process_control.processes import ProcessState
+from raftkafka.cluster.view import ClusterView, PartitionView
 
 
 @attrs.frozen(kw_only=True)

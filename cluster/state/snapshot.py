@@ -15,10 +15,10 @@ from collections.abc import Mapping, Sequence
 import attrs
 
 from raftkafka.base.ids import TopicPartition
-from raftkafka.cluster.snapshot import NO_QUORUM, ClusterView, PartitionView, QuorumView
 from raftkafka.cluster.state.nodes import Network, NodeHealth, NodeSnapshot, node_health
 from raftkafka.cluster.state.partitions import Circumstances, PartitionSnapshot, Replication, derive_replication
 from raftkafka.cluster.state.reports import FolderFindings, NodeReport
+from raftkafka.cluster.view import NO_QUORUM, ClusterView, PartitionView, QuorumView
 from raftkafka.storage.damage.holes import Availability
 
 _NO_FINDINGS = FolderFindings()

@@ -17,18 +17,18 @@ from raftkafka.base.errors import PeerError
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.client.connection import RequestFailed, connect
 from raftkafka.client.security import ClientSecurity
+from raftkafka.cluster.damage.metadata_damage import quorum_damage
+from raftkafka.cluster.display.log_causes import has_listened
 from raftkafka.cluster.faults.journal import recorded_faults
+from raftkafka.cluster.folder.repair import deleted_logs_of
 from raftkafka.cluster.layout import HOST, ClusterError, ClusterLayout, NodeLayout, read_state
-from raftkafka.cluster.log_causes import has_listened
-from raftkafka.cluster.metadata_damage import quorum_damage
-from raftkafka.cluster.processes import ProcessState, process_state
-from raftkafka.cluster.repair import deleted_logs_of
-from raftkafka.cluster.securing import security_of
-from raftkafka.cluster.snapshot import parse_partitions, view_over, with_failures
+from raftkafka.cluster.process_control.processes import ProcessState, process_state
+from raftkafka.cluster.security.securing import security_of
 from raftkafka.cluster.start_checks import require_usable_files
 from raftkafka.cluster.state.nodes import may_have_quorum
 from raftkafka.cluster.state.reports import FolderFindings, NodeReport, NodeResponses
 from raftkafka.cluster.state.snapshot import Snapshot, derive_snapshot
+from raftkafka.cluster.view import parse_partitions, view_over, with_failures
 from raftkafka.protocol.messages.describe_cluster import DescribeClusterRequest
 from raftkafka.protocol.messages.metadata import MetadataRequest
 

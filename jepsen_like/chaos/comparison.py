@@ -23,7 +23,7 @@ from jepsen_like.checker.operations import index_history
 from jepsen_like.checker.outages import outages
 from jepsen_like.history import History, read_history
 from raftkafka.cluster.faults.plans import parse_plan
-from raftkafka.cluster.repeated_options import StandaloneCommand
+from raftkafka.cluster.options.repeated_options import StandaloneCommand
 
 FAULTS = (
     ("stop leader", 3),

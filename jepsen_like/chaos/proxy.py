@@ -24,8 +24,8 @@ import trio
 
 from raftkafka.cluster.faults.conditions import Link
 from raftkafka.cluster.layout import HOST
-from raftkafka.cluster.ports import listen
-from raftkafka.cluster.process_table import has_connection
+from raftkafka.cluster.network.ports import listen
+from raftkafka.cluster.process_control.process_table import has_connection
 
 _CHUNK_BYTES = 64 * 1024
 _MAX_BUFFERED_CHUNKS = 256

@@ -24,7 +24,7 @@ from types import TracebackType
 import psutil
 
 from raftkafka.base.program import module
-from raftkafka.cluster.process_table import is_alive
+from raftkafka.cluster.process_control.process_table import is_alive
 
 _EXIT_TIMEOUT_S = 5.0
 

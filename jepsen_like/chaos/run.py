@@ -51,7 +51,7 @@ from raftkafka.cluster.apache_kafka import KafkaUnavailable
 from raftkafka.cluster.faults.plans import faults_named
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.nodes import Nodes
-from raftkafka.cluster.settings import node_settings
+from raftkafka.cluster.options.settings import node_settings
 from raftkafka.cluster.waiting import poll_until
 from raftkafka.operating_system import raise_open_file_limit
 

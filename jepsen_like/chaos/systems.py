@@ -20,14 +20,14 @@ from raftkafka.base.rules import BROKEN_RULES_KEY
 from raftkafka.broker.config.like_kafka import LIKE_KAFKA_KEY
 from raftkafka.cluster import systems
 from raftkafka.cluster.apache_kafka import KAFKA_VERSION, kafka_home
-from raftkafka.cluster.control_sockets import ControlSockets
+from raftkafka.cluster.folder.node_files import write_settings
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import HOST, ClusterError, existing_layout
-from raftkafka.cluster.node_files import write_settings
 from raftkafka.cluster.nodes import Nodes
-from raftkafka.cluster.processes import pid_of
-from raftkafka.cluster.securing import admin_properties_file
-from raftkafka.cluster.settings import escaped, node_settings
+from raftkafka.cluster.options.settings import escaped, node_settings
+from raftkafka.cluster.process_control.control_sockets import ControlSockets
+from raftkafka.cluster.process_control.processes import pid_of
+from raftkafka.cluster.security.securing import admin_properties_file
 from raftkafka.tools.command_line.properties_file import librdkafka_settings, read_properties
 
 _KAFKA_HEAP = ("-Xms256m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto", "-Djava.net.preferIPv4Stack=true")

@@ -230,8 +230,8 @@ def application_of(context: click.Context) -> Application:
     import attrs
 
     from jepsen_like.application.settings import Application
-    from raftkafka.cluster.advertising import checked_host
     from raftkafka.cluster.layout import ClusterError
+    from raftkafka.cluster.network.advertising import checked_host
 
     values = with_tables_of_file(context)
     given = given_options(context).keys()
@@ -263,7 +263,7 @@ def application_of(context: click.Context) -> Application:
 
 def _racks(values: dict[str, Any]) -> tuple[str, ...]:
     from raftkafka.cluster.layout import ClusterError
-    from raftkafka.cluster.racks import RACK_KEY, checked_racks
+    from raftkafka.cluster.options.racks import RACK_KEY, checked_racks
     from raftkafka.faults.parser import ZONES
 
     if values["racks"] is None:

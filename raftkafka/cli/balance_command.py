@@ -107,8 +107,8 @@ def _cluster_of(name: str, *, was_named: bool) -> tuple[str, str]:
 
     from raftkafka.cluster.hints import unusable
     from raftkafka.cluster.layout import ClusterError, existing_layout, load_layout
-    from raftkafka.cluster.securing import admin_properties_file
-    from raftkafka.cluster.snapshot import require_own_addresses
+    from raftkafka.cluster.security.securing import admin_properties_file
+    from raftkafka.cluster.view import require_own_addresses
     from raftkafka.tools.errors import ToolError
 
     try:

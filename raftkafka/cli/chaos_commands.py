@@ -17,8 +17,8 @@ from raftkafka.cli.chaos_sections import Section, option
 from raftkafka.cli.fault_options import MAX_CHAOS_NODES, fault_list, fixed_plan, overlap_option, scenario_option, with_plan_lines
 from raftkafka.cli.help_sections import SectionedCommand
 from raftkafka.cli.setting_options import like_kafka_option, set_option
-from raftkafka.cluster.output_files import writable_folder
-from raftkafka.cluster.repeated_options import comma_joined
+from raftkafka.cluster.options.output_files import writable_folder
+from raftkafka.cluster.options.repeated_options import comma_joined
 
 if TYPE_CHECKING:
     from jepsen_like.chaos.clients.worker import WorkloadSettings

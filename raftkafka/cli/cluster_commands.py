@@ -275,7 +275,7 @@ def recover_quorum(name: str) -> None:
 
     The voters continue with the best log that one of them can read. `raftkafka cluster status` says what that loses.
     """
-    from raftkafka.cluster.quorum_recovery import recover_cluster
+    from raftkafka.cluster.damage.quorum_recovery import recover_cluster
 
     recover_cluster(name=name)
 

@@ -20,9 +20,9 @@ from raftkafka.cli.generate_commands import generate
 from raftkafka.cli.help_sections import SectionedGroup
 from raftkafka.cli.lab_commands import lab_group
 from raftkafka.cli.rules import rules
-from raftkafka.cli.sim_commands import profiles, sim, sim_coverage, sim_many, sim_search, sim_shrink, sim_speed
+from raftkafka.cli.simulator.commands import profiles, sim, sim_coverage, sim_many, sim_search, sim_shrink, sim_speed
 from raftkafka.cli.teaching_commands import learn, site
-from raftkafka.cluster.output_files import writable_file
+from raftkafka.cluster.options.output_files import writable_file
 from raftkafka.tools.registry import TOOLS
 
 CONTEXT = {"help_option_names": ["-h", "--help"]}

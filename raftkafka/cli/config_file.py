@@ -12,7 +12,7 @@ from typing import Any
 
 import click
 
-from raftkafka.cluster.repeated_options import is_on_command_line, warn
+from raftkafka.cluster.options.repeated_options import is_on_command_line, warn
 
 MAX_BYTES = 1 << 20
 _EXTENDED_TABLES = ("env", "input-header")

@@ -78,9 +78,9 @@ def console(
       raftkafka console --bootstrap-server localhost:9092  any other cluster
     """
     from raftkafka.client.bootstrap import parse_bootstrap
-    from raftkafka.cluster.console_process import PORTS, address_of, listen_on_first
+    from raftkafka.cluster.folder.repair import current_layout
     from raftkafka.cluster.layout import ClusterError
-    from raftkafka.cluster.repair import current_layout
+    from raftkafka.cluster.process_control.console_process import PORTS, address_of, listen_on_first
     from raftkafka.console.records.registry_option import open_serdes
     from raftkafka.console.server import Options, run
     from raftkafka.console.target import Target

@@ -9,8 +9,8 @@ import click
 from raftkafka.cli.cluster_commands import name_option, reports_errors
 from raftkafka.cli.fault_options import fault_list, plan_text, print_notices
 from raftkafka.cli.setting_options import like_kafka_option, racks_option, set_option
+from raftkafka.cluster.folder.repair import current_layout
 from raftkafka.cluster.layout import DEFAULT_NODES, MAX_NODES
-from raftkafka.cluster.repair import current_layout
 
 DEFAULT_TIME_S = 5.0
 MAX_TIME_S = 86_400.0

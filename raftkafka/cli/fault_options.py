@@ -148,7 +148,7 @@ def _chaos_plan(context: click.Context) -> Plan:
 
 def _check_configs(path: str, plan: Plan) -> None:
     from raftkafka.cluster.layout import ClusterError
-    from raftkafka.cluster.settings import node_settings
+    from raftkafka.cluster.options.settings import node_settings
 
     try:
         node_settings(plan.settings.configs, like_kafka=False)

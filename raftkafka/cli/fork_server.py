@@ -1,4 +1,4 @@
-"""The fork server that `raftkafka.cluster.fork_server` starts. It imports the code of a node once, then forks one node per request.
+"""The fork server that `raftkafka.cluster.process_control.fork_server` starts. It imports the broker once, and forks a node per request.
 
 The server sends one byte when it is ready. A request is one line of JSON, sent with the file descriptor of the node's log, and with one
 more descriptor for each of its options:

@@ -32,11 +32,11 @@ def prometheus_config(name: str) -> None:
 
     The file expects alerts.yml in the same directory.
     """
-    from raftkafka.cluster.console_process import console_of
+    from raftkafka.cluster.folder.node_files import http_address
     from raftkafka.cluster.layout import existing_layout
     from raftkafka.cluster.monitoring import prometheus_config
-    from raftkafka.cluster.node_files import http_address
-    from raftkafka.cluster.securing import ADMIN_NAME, http_password
+    from raftkafka.cluster.process_control.console_process import console_of
+    from raftkafka.cluster.security.securing import ADMIN_NAME, http_password
 
     layout = existing_layout(name)
     addresses = [address for address in map(http_address, layout.nodes) if address]

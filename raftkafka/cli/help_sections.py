@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from raftkafka.cluster.repeated_options import check_repeated_options
+from raftkafka.cluster.options.repeated_options import check_repeated_options
 
 _OTHER_OPTIONS = "Other options"
 _OPTION_COLUMN_WIDTH = 24

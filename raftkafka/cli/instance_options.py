@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from raftkafka.cli.chaos_sections import Section, option
-from raftkafka.cluster.repeated_options import warn
+from raftkafka.cluster.options.repeated_options import warn
 
 if TYPE_CHECKING:
     from jepsen_like.application.processes.control import Controls

@@ -15,7 +15,7 @@ from raftkafka.base.printable import printable_lines
 from raftkafka.base.texts import say
 from raftkafka.cluster import commands as local_cluster
 from raftkafka.cluster.layout import LAB_SOLUTIONS_FILE, load_layout
-from raftkafka.cluster.processes import pid_of
+from raftkafka.cluster.process_control.processes import pid_of
 from raftkafka.operating_system import container_memory_bytes, usable_cpu_count
 from raftkafka.teaching.fault_plans import exercise_file
 from raftkafka.teaching.labs.catalog import Exercise, Lab, LabError, has_lab_line, lab_named, lab_of, load_exercises

@@ -13,7 +13,7 @@ import click
 
 from raftkafka.cli.cluster_commands import reports_errors
 from raftkafka.cli.help_sections import SectionedGroup
-from raftkafka.cluster.output_files import writable_file
+from raftkafka.cluster.options.output_files import writable_file
 
 if TYPE_CHECKING:
     from raftkafka.cli.lab_actions import LabActions

@@ -7,8 +7,8 @@ from pathlib import Path
 
 from raftkafka.base.errors import CorruptRecord, DiskError
 from raftkafka.base.formats import NewerFormat
+from raftkafka.cluster.damage.quorum_recovery import KEPT_FILES, recover_metadata
 from raftkafka.cluster.layout import ClusterError
-from raftkafka.cluster.quorum_recovery import KEPT_FILES, recover_metadata
 from raftkafka.raft.consent import plan_recovery
 from raftkafka.server.disk import PosixDisk
 from raftkafka.server.main import DirectoryInUse, locked

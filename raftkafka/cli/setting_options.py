@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import click
 
 from raftkafka.cli.chaos_sections import Section, option
-from raftkafka.cluster.repeated_options import warn
+from raftkafka.cluster.options.repeated_options import warn
 
 LIKE_KAFKA_HELP = "Use Apache Kafka's timeouts and behaviour in failures. For example, replacing a crashed leader takes about 9 s."
 

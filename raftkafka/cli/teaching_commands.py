@@ -87,7 +87,7 @@ def _choose(prompt: str, count: int) -> int:
 
 
 def _teach_live(lesson: Lesson, terminal: Terminal) -> None:
-    from raftkafka.cluster.ports import free_range
+    from raftkafka.cluster.network.ports import free_range
     from raftkafka.teaching import live
     from raftkafka.teaching.expressions import fill
 

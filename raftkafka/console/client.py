@@ -18,7 +18,7 @@ import trio
 from raftkafka.base.errors import ErrorCode, PeerError
 from raftkafka.client.cluster import ClusterClient, Unreachable
 from raftkafka.client.connection import BrokerConnection, RequestFailed
-from raftkafka.cluster.snapshot import has_session
+from raftkafka.cluster.view import has_session
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataResponse, MetadataResponseTopic
 
 Address = tuple[str, int]

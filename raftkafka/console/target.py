@@ -11,10 +11,10 @@ import trio
 
 from raftkafka.client.bootstrap import parse_bootstrap
 from raftkafka.client.security import PLAINTEXT_SECURITY, ClientSecurity
+from raftkafka.cluster.folder.node_files import http_address
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, load_layout
-from raftkafka.cluster.node_files import http_address
-from raftkafka.cluster.processes import ProcessState, pid_of, process_state
-from raftkafka.cluster.securing import admin_properties_file, http_password, security_of
+from raftkafka.cluster.process_control.processes import ProcessState, pid_of, process_state
+from raftkafka.cluster.security.securing import admin_properties_file, http_password, security_of
 from raftkafka.cluster.state.reports import FolderFindings
 from raftkafka.cluster.state.survey import folder_findings
 from raftkafka.console.client import ConsoleClient

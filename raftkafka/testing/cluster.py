@@ -18,8 +18,8 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from raftkafka.base import log_files
 from raftkafka.cluster.layout import ClusterError
-from raftkafka.cluster.racks import checked_racks
-from raftkafka.cluster.settings import broker_settings
+from raftkafka.cluster.options.racks import checked_racks
+from raftkafka.cluster.options.settings import broker_settings
 from raftkafka.operating_system import WINDOWS_MESSAGE, is_windows
 from raftkafka.testing.client_settings import ClientSettings
 from raftkafka.testing.injected_fault import InjectedFault

@@ -20,16 +20,16 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import attrs
 
 from raftkafka.base import log_files
-from raftkafka.cluster.control_sockets import ControlSockets
+from raftkafka.cluster.damage.metadata_damage import QuorumDamage, can_elect_leader, quorum_damage, rejoining_explanation
 from raftkafka.cluster.faults.command import failover_s
 from raftkafka.cluster.faults.network_faults import link_faults
 from raftkafka.cluster.faults.plans import plan_for_running_cluster, scenario_plan
-from raftkafka.cluster.fork_server import ForkServer, preload_client
 from raftkafka.cluster.layout import ClusterError, ClusterLayout
-from raftkafka.cluster.metadata_damage import QuorumDamage, can_elect_leader, quorum_damage, rejoining_explanation
+from raftkafka.cluster.network.ports import Reservation
 from raftkafka.cluster.nodes import Nodes
-from raftkafka.cluster.ports import Reservation
-from raftkafka.cluster.securing import allow_user, is_secured, security_of
+from raftkafka.cluster.process_control.control_sockets import ControlSockets
+from raftkafka.cluster.process_control.fork_server import ForkServer, preload_client
+from raftkafka.cluster.security.securing import allow_user, is_secured, security_of
 from raftkafka.cluster.systems import temporary_layout
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.faults.parser import Fault, Requests, api_key_of, error_code_of, parse_fault, target_of
@@ -39,7 +39,7 @@ from raftkafka.testing.record import from_json, to_json
 from raftkafka.testing.scratch import Scratch, sweep
 
 if TYPE_CHECKING:  # These are imported while the brokers start.
-    from raftkafka.cluster.snapshot import ClusterView, PartitionView
+    from raftkafka.cluster.view import ClusterView, PartitionView
     from raftkafka.testing.recording import Recording
     from raftkafka.testing.topic_records import Reader, Writer
 
@@ -126,7 +126,7 @@ class ManagedCluster:
         )
 
     def wait_until_healthy(self, *, timeout_s: float) -> None:
-        from raftkafka.cluster.status import short_diagnosis
+        from raftkafka.cluster.display.status import short_diagnosis
 
         nodes = self._open_nodes
         try:

@@ -16,9 +16,9 @@ from collections.abc import Mapping
 
 import attrs
 
-from raftkafka.cluster import securing
+from raftkafka.cluster.folder.node_files import settings_of, write_node_files
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, save_layout
-from raftkafka.cluster.node_files import settings_of, write_node_files
+from raftkafka.cluster.security import securing
 from raftkafka.cluster.systems import SECOND_PORT_OFFSET, second_address
 
 TEST_DEFAULTS: Mapping[str, str] = {"offsets.topic.num.partitions": "5", "group.initial.rebalance.delay.ms": "0"}

@@ -15,8 +15,8 @@ import trio
 
 from raftkafka.base.atomic_files import write_atomically
 from raftkafka.cluster.faults.active_fault import FaultRecord
+from raftkafka.cluster.folder.node_files import http_address, settings_of
 from raftkafka.cluster.layout import ClusterLayout
-from raftkafka.cluster.node_files import http_address, settings_of
 from raftkafka.faults.kinds import KINDS
 from raftkafka.security.basic import authorization
 from raftkafka.testing.merged_trace import Fault, MergedTrace

@@ -21,8 +21,8 @@ import tempfile
 from typing import IO, Any, NoReturn
 
 from raftkafka.base.program import module
-from raftkafka.cluster.environment import isolated_environment
 from raftkafka.cluster.layout import ClusterError
+from raftkafka.cluster.process_control.environment import isolated_environment
 
 _LIVENESS_CHECK_S = 0.25
 _SHOWN_OUTPUT_BYTES = 2000

@@ -12,7 +12,7 @@ from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient, open_cluster
 from raftkafka.cluster.layout import ClusterError, ClusterLayout
 from raftkafka.cluster.leadership import make_leader
-from raftkafka.cluster.securing import security_of
+from raftkafka.cluster.security.securing import security_of
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from raftkafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 

@@ -19,7 +19,7 @@ from raftkafka.cluster.apache_kafka import applications_class_path, kafka_home
 
 DRIVERS = Path(__file__).parent / "drivers"
 ROOT = Path(__file__).parents[2]
-APPLICATIONS = ROOT / "tests" / "applications"
+APPLICATIONS = ROOT / "tests" / "jepsen_like" / "buggy_services"
 """Has the versions of the libraries for Go and Node.js."""
 BUILD_TIMEOUT_S = 500
 RUN_TIMEOUT_S = 300

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.chaos.test_runs import chaos, report_folder
+from tests.jepsen_like.chaos.test_runs import chaos, report_folder
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 

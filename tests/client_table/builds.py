@@ -9,8 +9,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.applications.runner import ROOT, MissingToolchain, is_outdated, require
 from tests.client_table.cases import LIBRARIES, Client
+from tests.jepsen_like.buggy_services.runner import ROOT, MissingToolchain, is_outdated, require
 
 BUILD = ROOT / "build" / "client_table"
 _COPY_DEPENDENCIES = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"

@@ -40,16 +40,16 @@ from jepsen_like.chaos.steps import start_nodes
 from jepsen_like.chaos.systems import SYSTEMS, make_cluster
 from raftkafka.cluster.apache_kafka import KafkaUnavailable
 from raftkafka.cluster.faults.injector import Injector, require_supported
+from raftkafka.cluster.folder.node_files import write_settings
 from raftkafka.cluster.layout import ClusterError
-from raftkafka.cluster.node_files import write_settings
 from raftkafka.cluster.nodes import Nodes
 from raftkafka.faults.kinds import InvalidFault
 from raftkafka.faults.parser import Fault, parse_fault
 from raftkafka.faults.plan_format import split_fault_line
-from tests.applications.runner import MissingToolchain
 from tests.client_table.builds import build, environment
 from tests.client_table.cases import Client
 from tests.client_table.reports import CLIENT_FILE, Confirmation, Report
+from tests.jepsen_like.buggy_services.runner import MissingToolchain
 
 PARTITIONS = 3
 KEYS = 12

@@ -12,8 +12,8 @@ from typing import Any
 
 import attrs
 
-from tests.applications.runner import errors_of
 from tests.client_table.cases import Client
+from tests.jepsen_like.buggy_services.runner import errors_of
 
 CLIENT_FILE = "client.json"
 CONFIRMATION_FILE = "on-kafka.json"

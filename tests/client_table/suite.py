@@ -18,11 +18,11 @@ from pathlib import Path
 import attrs
 import click
 
-from tests.applications.runner import MissingToolchain, Run, in_parallel, parse_seeds, run_config
 from tests.client_table.builds import build, environment
 from tests.client_table.cases import BUGS, FURTHER_BUGS, LIBRARIES, Bug, Client
 from tests.client_table.on_kafka import confirm_report
 from tests.client_table.reports import Report, write_label
+from tests.jepsen_like.buggy_services.runner import MissingToolchain, Run, in_parallel, parse_seeds, run_config
 
 ROLES = ("buggy", "fixed", "current")
 

@@ -9,12 +9,12 @@ from typing import Any
 
 import pytest
 
-from tests.applications.runner import Run
 from tests.client_table.cases import BUGS, FURTHER_BUGS, LIBRARIES, MODE_OPTIONS, SERVICES, Client
 from tests.client_table.on_kafka import blamed_fault_texts
 from tests.client_table.page import BEGIN, END, PAGE, table, with_table
 from tests.client_table.reports import Confirmation, Report, find_reports, write_label
 from tests.client_table.suite import Outcome, select_cases, summarize
+from tests.jepsen_like.buggy_services.runner import Run
 
 SARAMA = Client.parse("sarama")
 

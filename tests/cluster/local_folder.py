@@ -14,7 +14,7 @@ import pytest
 from raftkafka.base.program import program
 from raftkafka.cli.main import main
 from raftkafka.cluster.layout import ClusterLayout, load_layout
-from raftkafka.cluster.process_table import end_process
+from raftkafka.cluster.process_control.process_table import end_process
 from tests.ports import free_first_port
 
 

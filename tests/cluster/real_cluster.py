@@ -13,14 +13,14 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from raftkafka.base import log_files
 from raftkafka.cluster import commands
 from raftkafka.cluster.elastic import commands as elastic
+from raftkafka.cluster.folder.node_files import write_node_files
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, existing_layout, load_layout
-from raftkafka.cluster.node_files import write_node_files
+from raftkafka.cluster.network.ports import Reservation
 from raftkafka.cluster.nodes import Nodes
-from raftkafka.cluster.ports import Reservation
-from raftkafka.cluster.processes import running_pid
-from raftkafka.cluster.securing import secure
-from raftkafka.cluster.snapshot import ClusterView, PartitionView
+from raftkafka.cluster.process_control.processes import running_pid
+from raftkafka.cluster.security.securing import secure
 from raftkafka.cluster.systems import NAME, temporary_layout
+from raftkafka.cluster.view import ClusterView, PartitionView
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from tests.balancing import NO_BALANCING
 from tests.open_clients import end_unused_clients

@@ -28,8 +28,8 @@ from raftkafka.base.ids import DirectoryId, NodeId
 from raftkafka.base.program import program
 from raftkafka.broker.config.environment import variable_of
 from raftkafka.client.connection import api_of
-from raftkafka.cluster.certificates import CertificateAuthority
-from raftkafka.cluster.environment import isolated_environment
+from raftkafka.cluster.process_control.environment import isolated_environment
+from raftkafka.cluster.security.certificates import CertificateAuthority
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.protocol.framing import (
     encode_request,

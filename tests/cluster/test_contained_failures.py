@@ -10,9 +10,9 @@ import trio
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.client.connection import connect
-from raftkafka.cluster.processes import pid_of
-from raftkafka.cluster.screen import failures_report
-from raftkafka.cluster.snapshot import view_of
+from raftkafka.cluster.display.screen import failures_report
+from raftkafka.cluster.process_control.processes import pid_of
+from raftkafka.cluster.view import view_of
 from raftkafka.cluster.waiting import TIMEOUT_S
 from raftkafka.protocol.messages.describe_client_quotas import DescribeClientQuotasRequest
 from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic

@@ -14,7 +14,7 @@ import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
-from raftkafka.cluster.processes import send_signal, start_process
+from raftkafka.cluster.process_control.processes import send_signal, start_process
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.tools.librdkafka.clients import records_of
 from tests.cluster.real_cluster import RealCluster

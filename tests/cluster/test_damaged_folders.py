@@ -17,9 +17,9 @@ import pytest
 import trio
 from confluent_kafka import KafkaError, Producer
 
+from raftkafka.cluster.display.status import status_of
 from raftkafka.cluster.elastic.rolling import Restarted
-from raftkafka.cluster.snapshot import view_of
-from raftkafka.cluster.status import status_of
+from raftkafka.cluster.view import view_of
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.testing import topics
 from tests.cluster.local_folder import LocalFolder, local_folder

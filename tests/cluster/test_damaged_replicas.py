@@ -16,7 +16,7 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from raftkafka.cluster.status import status_of
+from raftkafka.cluster.display.status import status_of
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.storage.record_batch import HEADER_SIZE, batches
 from raftkafka.testing import Cluster

@@ -14,7 +14,7 @@ import pytest
 from raftkafka.base.program import program
 from raftkafka.cluster import systems
 from raftkafka.cluster.layout import load_layout
-from raftkafka.cluster.processes import pid_of
+from raftkafka.cluster.process_control.processes import pid_of
 from tests.ports import free_first_port
 
 pytestmark = pytest.mark.cluster

@@ -26,8 +26,8 @@ from raftkafka.cluster.faults.injector import Injector
 from raftkafka.cluster.faults.journal import Journal, recorded_faults
 from raftkafka.cluster.layout import ClusterError, NodeLayout
 from raftkafka.cluster.nodes import Nodes, supported_needs
-from raftkafka.cluster.process_table import is_paused
-from raftkafka.cluster.processes import ProcessState, process_state
+from raftkafka.cluster.process_control.process_table import is_paused
+from raftkafka.cluster.process_control.processes import ProcessState, process_state
 from raftkafka.cluster.state.advice import recovery_steps
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.faults.kinds import Runtime, kinds_of

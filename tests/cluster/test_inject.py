@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from raftkafka.base.program import program
-from raftkafka.cluster.processes import ProcessState, pid_of, process_state
+from raftkafka.cluster.process_control.processes import ProcessState, pid_of, process_state
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.console.routes.faults import command_of
 from tests.cluster.real_cluster import RealCluster

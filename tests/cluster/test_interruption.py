@@ -17,10 +17,10 @@ import trio
 
 from raftkafka.client.cluster import open_cluster
 from raftkafka.cluster.layout import ClusterLayout
-from raftkafka.cluster.process_table import end_process, listening_ports
-from raftkafka.cluster.processes import pid_of
-from raftkafka.cluster.securing import is_secured, security_of
-from raftkafka.cluster.snapshot import all_views, best_view
+from raftkafka.cluster.process_control.process_table import end_process, listening_ports
+from raftkafka.cluster.process_control.processes import pid_of
+from raftkafka.cluster.security.securing import is_secured, security_of
+from raftkafka.cluster.view import all_views, best_view
 from raftkafka.protocol.messages.describe_acls import DescribeAclsRequest
 from raftkafka.testing import topics
 from tests.cluster.local_folder import LocalFolder, local_folder

@@ -14,8 +14,8 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.broker.requests.router import MAX_REQUEST_BYTES
 from raftkafka.client.cluster import open_cluster
 from raftkafka.client.connection import RequestFailed, connect
-from raftkafka.cluster.processes import start_process
-from raftkafka.cluster.securing import security_of
+from raftkafka.cluster.process_control.processes import start_process
+from raftkafka.cluster.security.securing import security_of
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.protocol.messages.balance_cluster import BalanceClusterRequest
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest

@@ -14,7 +14,7 @@ import trio
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import DirectoryId, NodeId, random_id
 from raftkafka.client.cluster import open_cluster
-from raftkafka.cluster.processes import send_signal
+from raftkafka.cluster.process_control.processes import send_signal
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.protocol.messages.alter_replica_log_dirs import AlterReplicaLogDir, AlterReplicaLogDirsRequest, AlterReplicaLogDirTopic
 from raftkafka.protocol.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeLogDirsResult

@@ -15,9 +15,9 @@ import trio
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
 from raftkafka.cli.main import main
+from raftkafka.cluster.display.status import status_of
 from raftkafka.cluster.nodes import Nodes
-from raftkafka.cluster.processes import pid_of, send_signal
-from raftkafka.cluster.status import status_of
+from raftkafka.cluster.process_control.processes import pid_of, send_signal
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.testing import topics
 from tests.cluster.local_folder import LocalFolder, local_folder

@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from raftkafka.cluster import commands, monitoring
-from raftkafka.cluster.console_process import start_console
 from raftkafka.cluster.layout import existing_layout
+from raftkafka.cluster.process_control.console_process import start_console
 from raftkafka.cluster.waiting import wait_until
 from tests.cluster.test_dashboards import work
 from tests.ports import free_first_port

@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 from raftkafka.base.program import program
-from raftkafka.cluster.process_table import own_command_lines
-from raftkafka.cluster.processes import pid_of
+from raftkafka.cluster.process_control.process_table import own_command_lines
+from raftkafka.cluster.process_control.processes import pid_of
 from raftkafka.cluster.waiting import TIMEOUT_S
 from tests.cluster.real_cluster import RealCluster
 from tests.ports import free_first_port

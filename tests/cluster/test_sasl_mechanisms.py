@@ -23,8 +23,8 @@ from kafka import KafkaProducer
 from kafka.net.sasl.oauth import AbstractTokenProvider as KafkaPythonTokens
 
 from raftkafka.cluster import systems
-from raftkafka.cluster.certificates import CertificateAuthority
 from raftkafka.cluster.layout import NodeLayout
+from raftkafka.cluster.security.certificates import CertificateAuthority
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from tests.cluster import secured_system
 from tests.cluster.secured_system import ADMIN, PASSWORDS

@@ -26,10 +26,10 @@ from kafka import KafkaConsumer, KafkaProducer
 
 from raftkafka.base.program import program
 from raftkafka.client.cluster import open_cluster
-from raftkafka.cluster.certificates import LOCAL_HOSTS, CertificateAuthority
-from raftkafka.cluster.extra_ports import with_extra_ports
-from raftkafka.cluster.node_files import http_address
-from raftkafka.cluster.securing import (
+from raftkafka.cluster.folder.node_files import http_address
+from raftkafka.cluster.network.extra_ports import with_extra_ports
+from raftkafka.cluster.security.certificates import LOCAL_HOSTS, CertificateAuthority
+from raftkafka.cluster.security.securing import (
     ADMIN,
     ADMIN_NAME,
     AUTHORITY,

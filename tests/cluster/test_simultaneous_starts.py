@@ -11,7 +11,7 @@ import trio
 
 from raftkafka.cli.main import main
 from raftkafka.client.connection import RequestFailed
-from raftkafka.cluster.snapshot import view_of, wait_until_ready
+from raftkafka.cluster.view import view_of, wait_until_ready
 from raftkafka.console.target import Target
 from tests.cluster.local_folder import local_folder
 

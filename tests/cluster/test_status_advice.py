@@ -1,6 +1,6 @@
 """Puts a real cluster into a bad state, runs the commands that `cluster status` advises, and expects a healthy cluster.
 
-`tests/project/test_cluster_state.py` covers all combinations without processes.
+`tests/cluster/test_state.py` covers all combinations without processes.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ from pathlib import Path
 import pytest
 import trio
 
+from raftkafka.cluster.display.status import status_of
 from raftkafka.cluster.faults.journal import recorded_faults
 from raftkafka.cluster.nodes import Nodes
-from raftkafka.cluster.status import status_of
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.testing import topics
 from tests.cluster.local_folder import LocalFolder, local_folder

@@ -12,12 +12,13 @@ import pytest
 from jepsen_like.chaos.options import ChaosError
 from jepsen_like.chaos.steps import start_nodes
 from jepsen_like.chaos.systems import make_cluster
-from raftkafka.cluster import processes, systems
+from raftkafka.cluster import systems
 from raftkafka.cluster.bench import measures
 from raftkafka.cluster.layout import ClusterError, NodeLayout, save_layout
+from raftkafka.cluster.network.ports import Reservation
 from raftkafka.cluster.nodes import KilledInShutdown, Nodes
-from raftkafka.cluster.ports import Reservation
-from raftkafka.cluster.processes import listener_addresses
+from raftkafka.cluster.process_control import processes
+from raftkafka.cluster.process_control.processes import listener_addresses
 from raftkafka.cluster.waiting import wait_until
 from tests.cluster.real_cluster import RealCluster
 

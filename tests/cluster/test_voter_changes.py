@@ -14,7 +14,7 @@ from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
 
 from raftkafka.cluster.layout import NodeLayout
-from raftkafka.cluster.processes import send_signal, start_process, wait_until_exited
+from raftkafka.cluster.process_control.processes import send_signal, start_process, wait_until_exited
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.tools.run import run_tool
 from tests.cluster.real_cluster import RealCluster

@@ -17,7 +17,7 @@ from starlette.routing import BaseRoute, Route
 from starlette.types import Message
 
 from raftkafka.client.security import ClientSecurity
-from raftkafka.cluster.securing import ADMIN, FOLDER
+from raftkafka.cluster.security.securing import ADMIN, FOLDER
 from raftkafka.console.guard import AccessPolicy, Guard
 from raftkafka.console.streams import Emit, stream_routes
 from raftkafka.console.target import Target

@@ -17,7 +17,7 @@ from typing import Any
 
 import pytest
 
-from raftkafka.cluster.securing import http_password
+from raftkafka.cluster.security.securing import http_password
 from tests.console.browser import MARKUP, NAME, NEEDS_BROWSER, Running, click, dialog_of, expect, row_of, running_cluster, submit
 
 pytestmark = [*NEEDS_BROWSER, pytest.mark.long]

@@ -10,7 +10,7 @@ import pytest
 
 from raftkafka.console.handlers import BadRequest
 from raftkafka.console.polling.event_log import MERGE_WINDOW_MS, EventLog
-from tests.project.scenes import HEALTHY, Scene, partition
+from tests.cluster.scenes import HEALTHY, Scene, partition
 
 
 def logged(*scenes: Scene) -> list[dict[str, Any]]:

@@ -20,7 +20,7 @@ from raftkafka.console.routes.exporter import Page, _add_cluster, _add_topics, r
 from raftkafka.console.target import Target
 from tests.cluster.conftest import fresh_name, shared_cluster
 from tests.cluster.real_cluster import RealCluster
-from tests.project.scenes import HEALTHY, Scene, partition
+from tests.cluster.scenes import HEALTHY, Scene, partition
 
 pytestmark = pytest.mark.essential
 

@@ -10,7 +10,7 @@ import trio
 
 from raftkafka.console.polling.lag import TotalLag
 from raftkafka.console.routes.trace import _machine, _send_node_states, _without_bidi_controls
-from tests.project.scenes import HEALTHY, Scene
+from tests.cluster.scenes import HEALTHY, Scene
 
 ONE_DOWN = HEALTHY.kill(3).settled()
 TWO_DOWN = ONE_DOWN.kill(2)

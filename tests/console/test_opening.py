@@ -17,9 +17,9 @@ from confluent_kafka import Producer
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.cli.console_command import _security
-from raftkafka.cluster.certificates import CertificateAuthority
-from raftkafka.cluster.securing import FOLDER, USER, http_password
-from raftkafka.cluster.snapshot import quorum_request
+from raftkafka.cluster.security.certificates import CertificateAuthority
+from raftkafka.cluster.security.securing import FOLDER, USER, http_password
+from raftkafka.cluster.view import quorum_request
 from raftkafka.console.console import Console
 from raftkafka.console.routes.exporter import scrape
 from raftkafka.console.target import Target

@@ -7,7 +7,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.applications.runner import ROOT, is_outdated
+from tests.jepsen_like.buggy_services.runner import ROOT, is_outdated
 
 SOURCES = Path(__file__).with_name("modules")
 _COPY_DEPENDENCIES = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"

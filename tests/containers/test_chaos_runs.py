@@ -10,15 +10,15 @@ from pathlib import Path
 
 import pytest
 
-from tests.application.test_runs import ONE_NODE, report_of
-from tests.chaos.test_runs import TIMEOUT_S, chaos, command, environment
 from tests.containers.engine import Engine
 from tests.installation.sources import ROOT
+from tests.jepsen_like.application.test_runs import ONE_NODE, report_of
+from tests.jepsen_like.chaos.test_runs import TIMEOUT_S, chaos, command, environment
 
 pytestmark = [pytest.mark.slow, pytest.mark.cluster, pytest.mark.long]
 
 MOUNT = f"{ROOT / 'tests'}:/tests:ro"
-CORRECT_SERVICE = "python /tests/application/copy_service.py"
+CORRECT_SERVICE = "python /tests/jepsen_like/application/copy_service.py"
 PIPELINE = (*ONE_NODE, "--input-topic", "orders", "--output-topic", "invoices", "--input-rate", "10")
 DOCKER_HOST_NAME = "--add-host host.docker.internal:host-gateway"
 
@@ -56,7 +56,7 @@ def test_faults_reach_a_container_as_in_the_recipe(
 def test_kill_of_a_container_loses_what_was_committed_before_it_was_processed(
     tmp_path: Path, docker: Engine, is_fixed: int, result: str
 ) -> None:
-    options = f"--network host -e FIXED={is_fixed} -e PYTHONPATH=/tests/applications"
+    options = f"--network host -e FIXED={is_fixed} -e PYTHONPATH=/tests/jepsen_like/buggy_services"
     container = in_container(docker, options, service="python /tests/containers/commit_first.py")
     template = '--input-template={"id": {id}}'
     done = chaos(tmp_path, *PIPELINE, template, *container, "--faults", "kill-instance", "--time", "40", "--catch-up", "20", "--seed", "1")

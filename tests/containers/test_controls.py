@@ -11,9 +11,9 @@ from jepsen_like.application.observations import End
 from jepsen_like.application.processes.control import ControlError
 from jepsen_like.application.processes.instances import Instance
 from raftkafka.cluster.waiting import wait_until
-from tests.application.launching import killed_afterwards, launched
-from tests.application.test_controls import findings, started
 from tests.containers.engine import WAIT_S, Engine
+from tests.jepsen_like.application.launching import killed_afterwards, launched
+from tests.jepsen_like.application.test_controls import findings, started
 
 pytestmark = [pytest.mark.slow, pytest.mark.long]
 

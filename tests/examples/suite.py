@@ -16,7 +16,7 @@ from pathlib import Path
 
 import attrs
 
-from tests.applications.runner import ROOT, MissingToolchain, Suite, is_outdated, require, suite_command
+from tests.jepsen_like.buggy_services.runner import ROOT, MissingToolchain, Suite, is_outdated, require, suite_command
 
 EXAMPLES_FOLDER = ROOT / "examples"
 BUILD = ROOT / "build" / "examples"

@@ -20,8 +20,8 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from jepsen_like.checker import check
 from jepsen_like.history import read_history
 from raftkafka.base.program import program
-from raftkafka.cluster.process_table import is_paused, own_command_lines
-from raftkafka.cluster.processes import pid_of
+from raftkafka.cluster.process_control.process_table import is_paused, own_command_lines
+from raftkafka.cluster.process_control.processes import pid_of
 from raftkafka.cluster.waiting import wait_until
 from tests import balancing
 from tests.cluster.real_cluster import RealCluster

@@ -24,7 +24,7 @@ from raftkafka.cli.chaos_commands import chaos
 from raftkafka.cli.commands import commands
 from scripts.references.markdown import prose
 from scripts.references.pages import FOLDER, PAGES
-from tests.application.test_reports import losing
+from tests.jepsen_like.application.test_reports import losing
 
 APPLICATION = FOLDER.parents[1] / "jepsen_like" / "application"
 OBJECTS_WITH_FREE_KEYS = ("clients", "clients.*.error_responses")

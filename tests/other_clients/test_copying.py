@@ -21,7 +21,7 @@ from confluent_kafka import Consumer, ConsumerGroupType, Producer, TopicPartitio
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from raftkafka.client.cluster import open_cluster
-from raftkafka.cluster.securing import ADMIN, ADMIN_NAME, FOLDER, TRUSTED, USER, USER_NAME, security_of
+from raftkafka.cluster.security.securing import ADMIN, ADMIN_NAME, FOLDER, TRUSTED, USER, USER_NAME, security_of
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.metadata.acls import AclResource, Operation
 from tests.cluster.real_cluster import RealCluster

@@ -15,7 +15,7 @@ import click
 import jepsen_like.checker
 import raftkafka.testing
 from raftkafka.cli.commands import commands
-from raftkafka.cluster.snapshot import ClusterView, PartitionView, QuorumView, is_in_json
+from raftkafka.cluster.view import ClusterView, PartitionView, QuorumView, is_in_json
 from raftkafka.protocol.messages import balance_cluster
 from raftkafka.protocol.schema import field_specs
 from raftkafka.testing import Cluster, plugin

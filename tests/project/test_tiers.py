@@ -24,7 +24,7 @@ OTHER_PROGRAMS = {"java", "go", "node", "browser"}
 SWEEPS = "test-sweeps"
 USES = {
     "a cluster from make": "tests/cluster/test_quick_start.py",
-    "chaos runs": "tests/chaos/",
+    "chaos runs": "tests/jepsen_like/chaos/",
     "teaching": "tests/teaching/",
 }
 LIST_TESTS = """

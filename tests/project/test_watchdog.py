@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from raftkafka.cluster.process_table import command_line_of
+from raftkafka.cluster.process_control.process_table import command_line_of
 from raftkafka.cluster.waiting import wait_until
 
 pytestmark = pytest.mark.long

@@ -17,7 +17,7 @@ import pytest
 from raftkafka.cli.application_options import application_of, check_application_options
 from raftkafka.cli.chaos_commands import chaos
 from raftkafka.cli.fault_options import fixed_plan
-from raftkafka.cli.sim_input import run_input
+from raftkafka.cli.simulator.arguments import run_input
 from raftkafka.cluster.faults.plans import parse_whole_plan
 from raftkafka.faults.kinds import Runtime, kinds_of
 from raftkafka.simulation.profiles import load_profile

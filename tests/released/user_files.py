@@ -26,17 +26,20 @@ COPIED = (
     ("lessons", "raftkafka/teaching/lessons", "*.txt"),
     ("labs", "raftkafka/teaching/labs/builtin", "*/*"),
     ("solutions", "tests/labs/projects/solutions", "*.py"),
+    ("solutions", "tests/teaching/labs/projects/solutions", "*.py"),
     ("profiles", "configs/simulation", "*.toml"),
     ("simulator-plans", "raftkafka/simulation/counterexamples", "*.txt"),
     ("simulator-plans", "tests/simulation/counterexamples", "*.txt"),
     ("chaos", "tests/applications", "*/*.toml"),
+    ("chaos", "tests/jepsen_like/buggy_services", "*/*.toml"),
     ("chaos", "examples", "**/chaos*.toml"),
     ("chaos", "examples", "*/*.jsonl"),
 )
-"""The folder in the archive, the folder in the release, and the files to copy."""
+"""The folder in the archive, the folder in the release, and the files to copy. A folder that has moved is listed under each name."""
 
 EVALUATED = (
     ("solutions/{}.py", "tests/labs/solutions.py", "from tests.labs.solutions import CORRECT as texts"),
+    ("solutions/{}.py", "tests/teaching/labs/solutions.py", "from tests.teaching.labs.solutions import CORRECT as texts"),
     (
         "real-plans/{}.plan",
         "cluster/faults/scenarios.py",

@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import pkcs12
 from cryptography.x509.oid import NameOID
 
-from raftkafka.cluster.certificates import LOCAL_HOSTS, CertificateAuthority
+from raftkafka.cluster.security.certificates import LOCAL_HOSTS, CertificateAuthority
 from raftkafka.security.certificate_names import subject_of
 from raftkafka.security.principal_rules import PrincipalRules, RuleError
 from raftkafka.security.tls import TlsError, client_context, server_context, tls_settings

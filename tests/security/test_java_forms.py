@@ -12,7 +12,7 @@ from cryptography import x509
 from cryptography.x509.oid import NameOID
 
 from raftkafka.broker.bootstrap.initial_users import InvalidScramUser, parse_user
-from raftkafka.cluster.certificates import LOCAL_HOSTS, CertificateAuthority
+from raftkafka.cluster.security.certificates import LOCAL_HOSTS, CertificateAuthority
 from raftkafka.security.certificate_names import format_name
 from raftkafka.security.jaas import JaasError, module_of, parse_jaas
 from raftkafka.security.java_regex import compile_java_regex

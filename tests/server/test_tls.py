@@ -16,7 +16,7 @@ import pytest
 import trio
 
 from raftkafka.broker.effects import CloseLink, LinkId, OpenLink, SendOnLink
-from raftkafka.cluster.certificates import LOCAL_HOSTS, CertificateAuthority
+from raftkafka.cluster.security.certificates import LOCAL_HOSTS, CertificateAuthority
 from raftkafka.cluster.waiting import async_wait_until
 from raftkafka.security.listener_keys import keys_of_listener
 from raftkafka.security.tls import TlsError, TlsSettings, tls_settings

@@ -14,10 +14,10 @@ from click.testing import CliRunner, Result
 
 from jepsen_like.history import read_history
 from raftkafka.base.rules import Rule
-from raftkafka.cli import sim_jobs, sim_many, simulate
 from raftkafka.cli.commands import commands
-from raftkafka.cli.sim_input import run_input
-from raftkafka.cli.sim_trace import merged
+from raftkafka.cli.simulator import jobs, many, one_run
+from raftkafka.cli.simulator.arguments import run_input
+from raftkafka.cli.simulator.trace import merged
 from raftkafka.simulation import run as simulation
 from raftkafka.simulation.faults import Fault, FaultPlan
 from raftkafka.simulation.profiles import Profile, profile_names
@@ -65,7 +65,7 @@ def short_plan() -> str:
 
 @pytest.fixture
 def _fake_runs(monkeypatch: pytest.MonkeyPatch) -> None:
-    for module in (sim_jobs, simulate):
+    for module in (jobs, one_run):
         monkeypatch.setattr(module, "run_seed", fake_run)
 
 
@@ -244,11 +244,11 @@ def test_summary_counts_passing_seeds_and_faults() -> None:
 
 def test_profiles_rotate_by_seed_and_are_summarized_in_a_table() -> None:
     profiles = [("a", Profile(name="a")), ("b", Profile(name="b"))]
-    what = sim_many.SeedBatch(first_seed=4, count=3, profiles=profiles)
+    what = many.SeedBatch(first_seed=4, count=3, profiles=profiles)
     assert [what.profile_of(job.seed)[0] for job in what.jobs()] == ["a", "b", "a"]
-    stats = sim_many.BatchStats(3)
+    stats = many.BatchStats(3)
     for job in what.jobs():
-        stats.add(job.profile.name, sim_jobs.Report(job=job, failure=None, virtual_ms=10_000, faults={"kill": 2}))
+        stats.add(job.profile.name, jobs.Report(job=job, failure=None, virtual_ms=10_000, faults={"kill": 2}))
     table = stats.summary(with_table=True).splitlines()[2:]
     assert [line.split()[:5] for line in table] == [
         ["profile", "seeds", "failed", "virtual", "s"],

@@ -12,8 +12,8 @@ import pytest
 from click.testing import CliRunner
 
 from raftkafka.cli.commands import commands
-from raftkafka.cli.coverage_report import read_coverage, report_lines
-from raftkafka.cli.sim_coverage import PACKAGES
+from raftkafka.cli.simulator.coverage_report import read_coverage, report_lines
+from raftkafka.cli.simulator.coverage_run import PACKAGES
 
 SOURCE = """\
 def recover(is_damaged):

@@ -9,7 +9,7 @@ import attrs
 import pytest
 
 from raftkafka.broker import components
-from raftkafka.cli.sim_input import run_input
+from raftkafka.cli.simulator.arguments import run_input
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.config.definition import INT, LONG, declared_in
 from raftkafka.config.group import GroupConfig

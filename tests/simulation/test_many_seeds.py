@@ -12,7 +12,7 @@ import sys
 
 import pytest
 
-from raftkafka.cli.sim_input import profiles_of
+from raftkafka.cli.simulator.arguments import profiles_of
 from tests.sweeps import with_sweep
 
 pytestmark = pytest.mark.long

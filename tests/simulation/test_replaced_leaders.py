@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from raftkafka.base.rules import Rule
-from raftkafka.cli.sim_input import profiles_of
+from raftkafka.cli.simulator.arguments import profiles_of
 from raftkafka.simulation.faults import FaultPlan
 from raftkafka.simulation.profiles import load_profile
 from raftkafka.simulation.run import run_seed

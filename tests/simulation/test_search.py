@@ -14,7 +14,7 @@ from click.testing import CliRunner, Result
 from raftkafka.base.observed import observed
 from raftkafka.base.rules import Rules
 from raftkafka.cli.commands import commands
-from raftkafka.cli.sim_input import RunInput, run_input
+from raftkafka.cli.simulator.arguments import RunInput, run_input
 from raftkafka.faults.kinds import KINDS, RELEASE_EVENTS, Runtime, kinds_of
 from raftkafka.operating_system import is_linux
 from raftkafka.simulation.cluster import SimCluster

@@ -13,7 +13,7 @@ import psutil
 import pytest
 from confluent_kafka import Consumer, Producer
 
-from raftkafka.cluster.process_table import command_line_of, writes_output_to
+from raftkafka.cluster.process_control.process_table import command_line_of, writes_output_to
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.operating_system import can_fork_brokers
 from raftkafka.server.log_rotation import MAX_FILE_BYTES

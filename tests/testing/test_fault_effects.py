@@ -15,7 +15,7 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource
 
-from raftkafka.cluster.process_table import command_line_of, is_paused
+from raftkafka.cluster.process_control.process_table import command_line_of, is_paused
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.testing import Cluster, ClusterError
 from raftkafka.testing.plugin import Kafka

@@ -17,7 +17,7 @@ from unittest import mock
 import pytest
 from confluent_kafka.admin import AdminClient, ConfigResource
 
-from raftkafka.cluster.process_table import command_line_of
+from raftkafka.cluster.process_control.process_table import command_line_of
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.testing import Cluster, ClusterError
 from raftkafka.testing.plugin import Kafka

@@ -18,7 +18,7 @@ import psutil
 import pytest
 
 from raftkafka.base.program import program
-from raftkafka.cluster.process_table import command_line_of
+from raftkafka.cluster.process_control.process_table import command_line_of
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.testing import Cluster
 from raftkafka.testing.http_api.app import MAX_BODY_BYTES, routes

@@ -26,8 +26,8 @@ from cryptography.hazmat.primitives.serialization import pkcs12
 from raftkafka.client.oauth_tokens import TokenError, TokenSource
 from raftkafka.client.security import ClientSecurity, SecurityError
 from raftkafka.cluster import systems
-from raftkafka.cluster.certificates import LOCAL_HOSTS, CertificateAuthority
 from raftkafka.cluster.layout import NodeLayout
+from raftkafka.cluster.security.certificates import LOCAL_HOSTS, CertificateAuthority
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.security.jaas import module_of
 from raftkafka.tools.command_line.properties_file import librdkafka_settings, read_untrimmed_properties

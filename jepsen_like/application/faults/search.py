@@ -30,9 +30,9 @@ from jepsen_like.application.settings import Application
 from jepsen_like.chaos.options import Options
 from raftkafka.cluster.faults.command import failover_s
 from raftkafka.cluster.faults.plans import plan_length_s
-from raftkafka.cluster.node_files import settings_of
+from raftkafka.cluster.folder.node_files import settings_of
 from raftkafka.cluster.nodes import Nodes
-from raftkafka.cluster.racks import RACK_KEY
+from raftkafka.cluster.options.racks import RACK_KEY
 
 USUAL_KILL_COUNT = 10
 KILL_OVERHEAD_S = 4.0

@@ -20,7 +20,7 @@ from pathlib import Path
 
 import psutil
 
-from raftkafka.cluster.process_table import is_alive
+from raftkafka.cluster.process_control.process_table import is_alive
 from raftkafka.cluster.waiting import poll_until
 
 _SYSTEM_SHELL = "/bin/sh"

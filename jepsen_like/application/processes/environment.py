@@ -18,7 +18,7 @@ import attrs
 from jepsen_like.application.processes.directories import Directories
 from jepsen_like.application.processes.free_ports import FreePorts
 from jepsen_like.application.processes.placeholders import Placeholder, expand
-from raftkafka.cluster.racks import rack_in_turn
+from raftkafka.cluster.options.racks import rack_in_turn
 
 BOOTSTRAP_VARIABLE = "KAFKA_BOOTSTRAP_SERVERS"
 """Quarkus and Micronaut read this as `kafka.bootstrap.servers`. It also keeps Quarkus Dev Services from starting a broker."""

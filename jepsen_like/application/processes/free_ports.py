@@ -11,7 +11,7 @@ import threading
 from collections.abc import Hashable
 
 from jepsen_like.chaos.options import ChaosError
-from raftkafka.cluster.ports import Reservation
+from raftkafka.cluster.network.ports import Reservation
 
 PORTS = range(32_100, 32_430)
 """These ports and their claims are above those that a cluster chooses, and below the ephemeral ports of Linux and macOS."""

@@ -28,7 +28,7 @@ import psutil
 
 from jepsen_like.application.processes.command import failure_text, last_line, shell_for
 from raftkafka.base.program import module
-from raftkafka.cluster.process_table import is_alive
+from raftkafka.cluster.process_control.process_table import is_alive
 from raftkafka.cluster.waiting import poll_until
 from raftkafka.operating_system import adopt_orphans
 

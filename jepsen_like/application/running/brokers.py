@@ -14,10 +14,10 @@ from jepsen_like.application.settings import Application
 from jepsen_like.chaos.options import ChaosError, InvalidOptions, Options
 from jepsen_like.chaos.systems import make_cluster
 from raftkafka.base.capture_file import CAPTURE_DIR_KEY
+from raftkafka.cluster.folder.node_files import write_settings
 from raftkafka.cluster.layout import ClusterError
-from raftkafka.cluster.node_files import write_settings
 from raftkafka.cluster.nodes import Nodes
-from raftkafka.cluster.racks import rack_settings
+from raftkafka.cluster.options.racks import rack_settings
 from raftkafka.testing import topics
 
 

@@ -13,12 +13,12 @@ from collections.abc import Mapping, Sequence
 import attrs
 
 from raftkafka.broker.config.listeners import HostPort
-from raftkafka.cluster.advertising import listening_host
+from raftkafka.cluster.folder.node_files import settings_of, write_settings
 from raftkafka.cluster.layout import HOST, ClusterError, NodeLayout
-from raftkafka.cluster.node_files import settings_of, write_settings
+from raftkafka.cluster.network.advertising import listening_host
+from raftkafka.cluster.network.ports import may_choose
 from raftkafka.cluster.nodes import Nodes
-from raftkafka.cluster.ports import may_choose
-from raftkafka.cluster.process_table import owner_of
+from raftkafka.cluster.process_control.process_table import owner_of
 
 _OTHER_FIRST_PORTS = range(13_000, 22_000, 50)
 

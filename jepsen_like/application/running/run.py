@@ -63,9 +63,9 @@ from jepsen_like.chaos.reporting.progress import ProgressLine
 from jepsen_like.chaos.steps import HEALTHY_TIMEOUT_S, interrupts, keep_logs, report_directory, start_nodes
 from jepsen_like.chaos.systems import version_of
 from raftkafka.base.printable import printable
-from raftkafka.cluster.advertising import ALL_INTERFACES
 from raftkafka.cluster.faults.plans import Step
 from raftkafka.cluster.layout import ClusterError
+from raftkafka.cluster.network.advertising import ALL_INTERFACES
 from raftkafka.cluster.waiting import poll_until
 from raftkafka.faults.kinds import KINDS, Runtime
 from raftkafka.operating_system import raise_open_file_limit

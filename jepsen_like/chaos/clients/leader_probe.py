@@ -21,7 +21,7 @@ from jepsen_like.history import OpType
 from raftkafka.base.errors import ErrorCode, PeerError
 from raftkafka.client.connection import BrokerConnection, RequestFailed, connect
 from raftkafka.cluster.layout import HOST
-from raftkafka.cluster.securing import security_of
+from raftkafka.cluster.security.securing import security_of
 from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from raftkafka.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from raftkafka.storage.record_batch import Record, build_batch

@@ -13,7 +13,7 @@ from jepsen_like.checker.availability import FaultSpan
 from jepsen_like.checker.outages import faults_during
 from jepsen_like.checker.values import Outage
 from raftkafka.cluster.nodes import Nodes
-from raftkafka.cluster.snapshot import best_view
+from raftkafka.cluster.view import best_view
 
 SAMPLE_INTERVAL_S = 0.1
 WHOLE_RUN = "whole run"

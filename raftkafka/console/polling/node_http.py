@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable
 import h11
 import trio
 
-from raftkafka.cluster.securing import ADMIN_NAME
+from raftkafka.cluster.security.securing import ADMIN_NAME
 from raftkafka.security.basic import authorization
 
 

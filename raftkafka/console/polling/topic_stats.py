@@ -22,8 +22,8 @@ from raftkafka.base.errors import PeerError
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient, PartitionsUnavailable
 from raftkafka.client.connection import RequestFailed
-from raftkafka.cluster.snapshot import PartitionView
 from raftkafka.cluster.state.partitions import is_internal
+from raftkafka.cluster.view import PartitionView
 from raftkafka.console.polling.live_state import LiveState
 from raftkafka.console.target import Target
 from raftkafka.protocol.messages.describe_log_dirs import DescribeLogDirsRequest

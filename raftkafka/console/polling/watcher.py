@@ -19,11 +19,11 @@ import trio
 from raftkafka.base.errors import PeerError
 from raftkafka.client.connection import BrokerConnection, RequestFailed, connect
 from raftkafka.cluster.layout import ClusterError
-from raftkafka.cluster.processes import ProcessState
-from raftkafka.cluster.snapshot import ClusterView, PartitionView, parse_partitions, quorum_over, view_over
+from raftkafka.cluster.process_control.processes import ProcessState
 from raftkafka.cluster.state.reports import FolderFindings, NodeReport, NodeResponses
 from raftkafka.cluster.state.snapshot import MetadataAge, Snapshot, derive_snapshot, preferred_source
 from raftkafka.cluster.state.survey import discover_nodes, folder_report
+from raftkafka.cluster.view import ClusterView, PartitionView, parse_partitions, quorum_over, view_over
 from raftkafka.console.target import CLIENT_ID, Target
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource

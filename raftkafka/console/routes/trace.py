@@ -15,7 +15,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import BaseRoute, Route
 
-from raftkafka.cluster.node_files import http_address
+from raftkafka.cluster.folder.node_files import http_address
 from raftkafka.cluster.state.nodes import NodeHealth, NodeSnapshot
 from raftkafka.cluster.state.partitions import PartitionCounts
 from raftkafka.cluster.state.snapshot import Snapshot

@@ -18,8 +18,8 @@ import psutil
 import trio
 
 from raftkafka.cluster.layout import HOST, ClusterError
-from raftkafka.cluster.ports import listen
-from raftkafka.cluster.process_table import is_alive
+from raftkafka.cluster.network.ports import listen
+from raftkafka.cluster.process_control.process_table import is_alive
 from raftkafka.testing.cluster import Cluster
 from raftkafka.testing.http_api.session import Session
 

@@ -1,0 +1,193 @@
+"""The part of `make cluster-status` about records that a replica cannot read, and about what an unclean election would lose."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Mapping, Sequence
+
+from raftkafka.base.advice import own_name
+from raftkafka.base.ids import NodeId, PartitionKey, TopicId
+from raftkafka.cluster.hints import MAX_LISTED, counted, listed
+from raftkafka.cluster.layout import ClusterLayout
+from raftkafka.cluster.security.securing import admin_properties_file
+from raftkafka.cluster.state.snapshot import Snapshot
+from raftkafka.cluster.view import ClusterView, PartitionView
+from raftkafka.controller.unclean_recovery import best_logs, known_end_offset
+from raftkafka.metadata.control_messages import LogReport
+from raftkafka.protocol.messages.describe_failures import NotableLog
+from raftkafka.storage.damage.holes import Availability
+from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC
+
+Logs = Mapping[PartitionKey, Mapping[int, NotableLog]]
+"""The damaged logs and those without a leader, by partition and node."""
+
+_OPEN_TRANSACTIONS = (
+    "An open transaction whose marker is lost blocks read_committed consumers, and the next commit or abort of its producer decides it\n"
+    "again. To abort it instead, run `kafka-transactions abort --topic TOPIC --partition N --start-offset OFFSET` after the election."
+)
+_COORDINATOR_LOSS = (
+    "A transaction that its coordinator forgets stays open, and blocks read_committed consumers. After the election, find such\n"
+    "transactions with `kafka-transactions find-hanging --broker-id NODE`, and end them with `kafka-transactions abort`."
+)
+
+
+def notable_logs(snapshot: Snapshot) -> Logs:
+    """Returns the logs that the nodes have described."""
+    found: dict[PartitionKey, dict[int, NotableLog]] = {}
+    for node in snapshot.nodes:
+        view = node.report.responses.view
+        for log in () if view is None else view.logs:
+            found.setdefault(PartitionKey(TopicId(log.topic_id), log.partition), {})[node.node_id] = log
+    return found
+
+
+def holes_report(view: ClusterView, logs: Logs, *, everything: bool) -> str:
+    """Names the offsets that a replica cannot read, and says what happens to them. Returns an empty string if there are none."""
+    lines = []
+    for partition in view.partitions:
+        by_node = logs.get(partition.key, {})
+        sentences = [_holes_sentence(view, partition, node_id, log) for node_id, log in by_node.items() if log.holes]
+        lines += [f"warning: {partition.id}: {sentence}" for sentence in dict.fromkeys(sentences)]
+    return "\n".join(_bounded(lines, everything=everything))
+
+
+def _holes_sentence(view: ClusterView, partition: PartitionView, node_id: int, log: NotableLog) -> str:
+    ranges = listed([_offsets(hole.start_offset, hole.end_offset) for hole in log.holes])
+    offsets = f"{_noun(sum(hole.end_offset - hole.start_offset for hole in log.holes))} {ranges}"
+    if log.availability == Availability.LOST:
+        return f"no replica can read {offsets}, so consumers skip those records. To get them back, restore the files on a stopped node."
+    if log.availability == Availability.UNKNOWN:
+        return f"node {node_id} cannot read {offsets}, and is fetching those records from the other replicas."
+    absent = [replica for replica in partition.replicas if replica not in view.live or replica in partition.offline]
+    return f"node {node_id} cannot read {offsets}. It fetches those records when {_any_of(absent)} returns."
+
+
+def awaits_consent(partition: PartitionView, view: ClusterView, logs: Logs) -> bool:
+    """Returns whether the controller has compared all logs of a partition, and will elect none of them without the operator."""
+    reports = _reports(partition, view, logs)
+    registered = [node_id for node_id in partition.last_known_elr if node_id in view.fenced]
+    if not partition.awaits_log_comparison or not reports or len(reports) < len(registered):
+        return False
+    return reports[best_logs(reports)[0]].end_offset < known_end_offset(reports)
+
+
+def consent_report(view: ClusterView, logs: Logs, *, everything: bool) -> str:
+    """Explains the partitions that only the operator can bring online. Returns an empty string if there are none."""
+    lines = []
+    for partition in view.partitions:
+        if awaits_consent(partition, view, logs):
+            reports = _reports(partition, view, logs)
+            end_offset = known_end_offset(reports)
+            best_id = best_logs(reports)[0]
+            lines.append(
+                f"{partition.id} has no leader, because every replica lacks acknowledged records. Its log end offset was {end_offset}, "
+                f"but the best replica, on node {best_id}, now ends at {reports[best_id].end_offset}."
+            )
+    if not lines:
+        return ""
+    remedy = (
+        "If you have the missing files of any replica, stop its node, copy them into the partition's directory and start the node.\n"
+        "If you had moved that directory away, the node has created an empty one. Copy the files into it."
+    )
+    return "\n".join([*_bounded(lines, everything=everything), remedy])
+
+
+def unclean_election_report(layout: ClusterLayout, view: ClusterView, logs: Logs, *, everything: bool) -> str:
+    """Gives the command that elects leaders for the offline partitions now, and what it loses. It is empty if no replica is running."""
+    offline = [partition for partition in view.partitions if partition.leader_id < 0]
+    electable = [partition for partition in offline if _live_replicas(partition, view)]
+    if not electable:
+        return ""
+    words = ["leader-election", "--bootstrap-server", ",".join(node.address for node in layout.nodes if node.node_id in view.live)]
+    if credentials := admin_properties_file(layout.directory):
+        words += ["--command-config", credentials]
+    words += ["--election-type", "unclean"]
+    if len(electable) == 1:
+        words += ["--topic", electable[0].topic, "--partition", str(electable[0].partition)]
+    else:
+        words.append("--all-topic-partitions")
+    losses = [f"- {partition.id}: {_loss(partition, view, logs)}" for partition in electable]
+    return "\n".join(
+        [
+            "An unclean election continues without the missing records. New records then reuse their offsets, and you must restart the",
+            "idempotent producers that wrote them. It would lose:",
+            *_bounded(losses, everything=everything),
+            *([_OPEN_TRANSACTIONS] if any(_open_transactions(partition, view, logs) for partition in electable) else []),
+            *([_COORDINATOR_LOSS] if any(partition.topic == TRANSACTIONS_TOPIC for partition in electable) else []),
+            "To accept that loss, run:",
+            f"  {own_name()} {shlex.join(words)}",
+        ]
+    )
+
+
+def _loss(partition: PartitionView, view: ClusterView, logs: Logs) -> str:
+    """Says which replica an unclean election would choose, and which offsets and markers it lacks."""
+    reports = _reports(partition, view, logs)
+    winner = _winner(partition, view, logs)
+    if winner not in reports:
+        return f"any record that node {winner} lacks."
+    end_offset = reports[winner].end_offset
+    elected = f"Node {winner} would lead."
+    if first_offsets := _open_transactions(partition, view, logs):
+        elected += f" Transactions would be open from {_noun(len(first_offsets))} {listed(list(map(str, first_offsets)))}."
+    if awaits_consent(partition, view, logs):
+        known_end = known_end_offset(reports)
+        return f"{_noun(known_end - end_offset)} {_offsets(end_offset, known_end)}. {elected}"
+    absent = [node_id for node_id in partition.awaited if node_id not in reports]
+    return f"any records from offset {end_offset} on, which {_any_of(absent)} may have. {elected}"
+
+
+def _winner(partition: PartitionView, view: ClusterView, logs: Logs) -> NodeId:
+    """Returns the replica that an unclean election would choose."""
+    reports = _reports(partition, view, logs)
+    compares_logs = partition.awaits_log_comparison and bool(reports)
+    return best_logs(reports)[0] if compares_logs else NodeId(_live_replicas(partition, view)[0])
+
+
+def _open_transactions(partition: PartitionView, view: ClusterView, logs: Logs) -> list[int]:
+    """Returns the first offsets of the transactions that would be open after an unclean election."""
+    log = logs.get(partition.key, {}).get(_winner(partition, view, logs))
+    return [] if log is None else log.open_transaction_offsets
+
+
+def _reports(partition: PartitionView, view: ClusterView, logs: Logs) -> dict[NodeId, LogReport]:
+    """Returns what the live replicas report to the controller, in the order in which it considers them."""
+    by_node = logs.get(partition.key, {})
+    node_ids = dict.fromkeys((*partition.last_known_elr, *partition.replicas))
+    live = _live_replicas(partition, view)
+    return {NodeId(node_id): _report(by_node[node_id]) for node_id in node_ids if node_id in by_node and node_id in live}
+
+
+def _report(log: NotableLog) -> LogReport:
+    return LogReport(
+        topic_id=TopicId(log.topic_id),
+        partition=log.partition,
+        start_offset=log.start_offset,
+        end_offset=log.end_offset,
+        last_epoch=log.last_epoch,
+        expected_end_offset=log.expected_end_offset,
+        unreadable_count=sum(hole.end_offset - hole.start_offset for hole in log.holes),
+    )
+
+
+def _live_replicas(partition: PartitionView, view: ClusterView) -> list[int]:
+    return [node_id for node_id in partition.replicas if node_id in view.live and node_id not in partition.offline]
+
+
+def _offsets(start_offset: int, end_offset: int) -> str:
+    return str(start_offset) if end_offset == start_offset + 1 else f"{start_offset} to {end_offset - 1}"
+
+
+def _noun(offset_count: int) -> str:
+    return "the offset" if offset_count == 1 else "the offsets"
+
+
+def _any_of(node_ids: Sequence[int]) -> str:
+    return " or ".join(f"node {node_id}" for node_id in node_ids) or "another replica"
+
+
+def _bounded(lines: Sequence[str], *, everything: bool) -> list[str]:
+    if everything or len(lines) <= MAX_LISTED:
+        return list(lines)
+    hidden = counted(len(lines) - MAX_LISTED, "more line")
+    return [*lines[:MAX_LISTED], f"... and {hidden}. Add ALL=1 (make) or --all to see them."]

@@ -1,0 +1,73 @@
+"""Tests when a fault of an instance recognizes the moment at which it is aimed, and when an instance is back at work."""
+
+from __future__ import annotations
+
+import pytest
+
+from jepsen_like.application.activity import is_at_work
+from jepsen_like.application.faults.moments import COMMIT_KEYS, Moments
+from jepsen_like.application.measuring.measurements import Measurements
+from jepsen_like.application.observations import MemberAction, Process
+from raftkafka.base.errors import ErrorCode
+from raftkafka.protocol.api_keys import ApiKey
+from tests.jepsen_like.application.build import INVOICES, Run
+
+MOMENTS = Moments(instance=1, began_s=20, since_s=21)
+
+
+@pytest.mark.parametrize(
+    ("at_s", "has_response", "has_come"), [(19, False, False), (20.5, True, False), (20.5, False, True), (22, False, True)]
+)
+def test_commit_counts_from_when_the_first_broker_holds_it_back(at_s: float, has_response: bool, has_come: bool) -> None:
+    run = Run()
+    run.request(at_s, ApiKey.OFFSET_COMMIT)
+    if not has_response:
+        run.seen.requests[-1].responded_s = None
+    assert bool(MOMENTS.held_requests(run.seen, *COMMIT_KEYS)) is has_come
+
+
+def test_graceful_stop_waits_for_records_after_a_new_commit() -> None:
+    run = Run()
+    assert MOMENTS.has_fetched_after_commit(run.seen)
+    run.commit(19, 1)
+    run.fetch(21.5, 1, 2)
+    run.commit(22, 2)
+    assert not MOMENTS.has_fetched_after_commit(run.seen)
+    run.fetch(22.1, 2, 3)
+    assert MOMENTS.has_fetched_after_commit(run.seen)
+
+
+def test_outage_begins_with_the_first_rejected_batch_of_its_topic() -> None:
+    run = Run()
+    run.send(22, "a", partition=INVOICES)
+    run.send(23, "b", error=ErrorCode.NOT_ENOUGH_REPLICAS, stored=False)
+    assert MOMENTS.first_rejected_send(run.seen, "invoices") is None
+    assert MOMENTS.first_rejected_send(run.seen, "orders") is MOMENTS.first_rejected_send(run.seen, None) is run.seen.sends[1]
+
+
+def test_group_member_is_at_work_once_it_has_records_or_has_shown_that_it_gets_none() -> None:
+    run = Run()
+    run.join(1)
+    run.fetch(10, 0, 1)
+    process = Process(instance=1, at_s=20)
+    run.join(40, generation=2)
+    assert not is_at_work(run.seen, process, since_s=20, now_s=60)
+    run.member(47, MemberAction.CONTINUE)
+    assert is_at_work(run.seen, process, since_s=20, now_s=60)
+
+
+def test_instance_without_a_group_gets_its_measured_start_time() -> None:
+    run = Run()
+    run.seen.measured = Measurements(start_s=20)
+    process = Process(instance=1, at_s=20)
+    assert [is_at_work(run.seen, process, since_s=20, now_s=now_s) for now_s in (45, 47)] == [False, True]
+    run.send(30, "a")
+    assert is_at_work(run.seen, process, since_s=20, now_s=31)
+
+
+@pytest.mark.parametrize(("instance", "committed", "expected"), [(1, 2, True), (1, 9, False), (2, 2, False)])
+def test_backlog_consists_of_the_uncommitted_records_that_the_instance_has_fetched(instance: int, committed: int, expected: bool) -> None:
+    run = Run()
+    run.fetch(1, 0, 9)
+    run.commit(2, committed)
+    assert Moments(instance=instance, began_s=3, since_s=3).holds_uncommitted_records(run.seen) is expected

@@ -1,0 +1,135 @@
+"""Tests the measurement of stalls, and the search for retry storms."""
+
+from __future__ import annotations
+
+import pytest
+
+from jepsen_like.application.checks.stalls import measure_stalls
+from jepsen_like.application.observations import FaultSpan, MemberAction
+from jepsen_like.application.verdict import Criteria
+from raftkafka.base.errors import ErrorCode
+from raftkafka.protocol.api_keys import ApiKey
+from tests.jepsen_like.application.build import Run
+
+
+def parts(run: Run) -> list[tuple[float, ...]]:
+    """Returns each stall's time without a leader, time to notice, and other time."""
+    return [tuple(round(x, 1) for x in (each.without_leader_s, each.to_notice_s, each.other_s)) for each in measure_stalls(run.seen)]
+
+
+def producing() -> Run:
+    run = Run()
+    for second, value in enumerate("abc", 7):
+        run.send(second, value)
+    run.elect(12, 2)
+    return run
+
+
+def test_stall_is_split_at_the_election_and_at_the_first_request_to_the_new_leader() -> None:
+    run = producing()
+    run.send(15, "d", created_s=[10], error=ErrorCode.NOT_ENOUGH_REPLICAS, stored=False)
+    run.send(16, "d", created_s=[10])
+    assert parts(run) == [(2, 3, 1)]
+
+
+@pytest.mark.parametrize(("instance", "expected"), [(1, (0, 1, 0)), (2, (2, 18, 0))])
+def test_time_in_which_the_run_has_paused_the_client_is_not_a_stall(instance: int, expected: tuple[float, ...]) -> None:
+    run = producing()
+    run.seen.faults.append(FaultSpan(kind="pause-instance", text="pause", at_s=11, until_s=29, instance=instance))
+    run.send(30, "d", created_s=[10])
+    assert parts(run) == [expected]
+
+
+def test_idle_producer_does_not_stall() -> None:
+    run = producing()
+    run.send(60, "d")
+    assert parts(run) == [(0, 0, 0)]
+
+
+def test_old_event_times_are_not_taken_for_waiting() -> None:
+    run = Run()
+    run.send(9, "a", created_s=[1])
+    run.elect(12, 2)
+    run.send(60, "b", created_s=[2])
+    assert parts(run) == [(0, 0, 0)]
+
+
+def test_stall_over_two_leader_changes_adds_up_the_time_without_a_leader() -> None:
+    run = producing()
+    run.elect(14, 3, lost_s=13)
+    run.send(16, "d", created_s=[10])
+    assert parts(run)[0] == (3, 3, 0)
+
+
+def test_stall_over_two_faults_names_the_one_with_the_longer_outage() -> None:
+    run = producing()
+    run.seen.faults.append(FaultSpan(kind="pause", text="", at_s=20, until_s=30))
+    run.elect(25, 3, lost_s=20)
+    run.send(26, "d", created_s=[10])
+    assert measure_stalls(run.seen)[0].fault == run.seen.faults[1]
+
+
+def test_crash_of_the_application_is_not_the_cause_of_a_leader_change() -> None:
+    run = producing()
+    run.seen.faults[:] = [FaultSpan(kind="kill-instance", text="", at_s=10, until_s=15, instance=1)]
+    run.send(16, "d", created_s=[10])
+    assert measure_stalls(run.seen)[0].fault is None
+
+
+def test_consumer_stalls_until_it_fetches_from_the_new_leader() -> None:
+    run = Run()
+    run.fetch(9.8, 0)
+    run.elect(11, 2)
+    run.fetch(25, 0)
+    assert parts(run) == [(1, 14, 0)]
+    assert run.found() == {"slow-to-notice": 1}
+    assert [run.verdict(criteria=Criteria(max_outage_s=limit)).findings[0].label for limit in (14, 16)] == ["error", "warning"]
+
+
+@pytest.mark.parametrize(("last_fetch_s", "leaves"), [(3, False), (9.8, True)])
+def test_consumer_that_had_stopped_reading_does_not_stall(last_fetch_s: float, leaves: bool) -> None:
+    run = Run()
+    run.fetch(last_fetch_s, 0)
+    if leaves:
+        run.member(9.9, MemberAction.LEAVE)
+    run.elect(11, 2)
+    run.fetch(50, 0)
+    assert parts(run) == []
+
+
+@pytest.mark.parametrize(("is_alive", "expected"), [(True, [(1, 89, 0)]), (False, [])])
+def test_consumer_that_never_resumes_stalls_until_the_end_unless_it_has_exited(is_alive: bool, expected: list[tuple[float, ...]]) -> None:
+    run = Run()
+    run.fetch(9.8, 0)
+    run.elect(11, 2)
+    if is_alive:
+        run.request(90, ApiKey.HEARTBEAT)
+    assert parts(run) == expected
+
+
+@pytest.mark.parametrize(("took_s", "expected"), [(0.001, {"retry-storm": 1}), (0.5, {})], ids=["retries", "pipelined requests"])
+def test_failures_are_a_storm_only_if_each_request_follows_a_failure(took_s: float, expected: dict[str, int]) -> None:
+    run = Run()
+    for number in range(150):
+        run.request(11 + number * 0.002, ApiKey.PRODUCE, error=ErrorCode.NOT_LEADER_OR_FOLLOWER, took_s=took_s)
+    assert run.found() == expected
+
+
+@pytest.mark.parametrize(("at_s", "expected"), [(11, {"retry-storm": 1}), (30, {})])
+def test_many_connections_are_a_storm_only_during_a_fault(at_s: float, expected: dict[str, int]) -> None:
+    run = Run()
+    run.request(1, ApiKey.PRODUCE)
+    for number in range(150):
+        run.request(at_s + number * 0.002, ApiKey.API_VERSIONS, connection=100 + number)
+    assert run.found() == expected
+
+
+def test_consumer_that_a_former_leader_serves_has_not_stalled() -> None:
+    run = Run()
+    run.fetch(9.8, 0)
+    former = run.seen.positions[0].connection
+    run.elect(11, 2, lost_s=11)
+    for second in range(12, 40):
+        run.fetch(second, second - 12, second - 11)
+        run.seen.positions[-1].connection = former
+    assert parts(run) == [(0, 1, 0)]

@@ -1,8 +1,9 @@
 """Gives the manual a page for each source file and directory to which a Markdown page links.
 
 On GitHub, a relative link such as `../raftkafka/raft/election.py#L20` opens the file at that line. The manual does not know the address of
-the repository and must work offline, so it contains these files, with the same line anchors. A link to a line that a file does not have
-fails the build. MyST checks all other links.
+the repository and must work offline, so it contains these files, with the same line anchors. A link may also name a function or a class,
+as in `election.py#become_leader`: the manual then opens the line of its definition, and GitHub opens the top of the file. A link to a line
+or a name that a file does not have fails the build. MyST checks all other links.
 """
 
 from __future__ import annotations
@@ -22,6 +23,8 @@ from pygments.lexers import TextLexer, get_lexer_for_filename
 from pygments.util import ClassNotFound
 from sphinx.application import Sphinx
 from sphinx.util import logging
+
+from scripts.manual.definitions import line_of_definition
 
 _SCHEME = "source"
 """Marks a link that MyST must leave alone, because it would drop the line anchor."""
@@ -51,13 +54,23 @@ def _mark_links(app: Sphinx, page: str, source: list[str]) -> None:
         url = f"{_SCHEME}:{quote(target.relative_to(root).as_posix())}"
         if link["anchor"] is None:
             return f"]({url})"
-        lines = _LINE_ANCHOR.fullmatch(link["anchor"])
-        if lines is None or target.is_dir() or int(lines["last"] or lines["first"]) > _line_count(target):
+        line = _line_of_anchor(target, link["anchor"])
+        if line is None:
             logger.warning("%s has no line #%s.", link["path"], link["anchor"], location=page)
             return f"]({url})"
-        return f"]({url}#L{lines['first']})"
+        return f"]({url}#L{line})"
 
     source[0] = _RELATIVE_LINK.sub(marked, source[0])
+
+
+def _line_of_anchor(path: Path, anchor: str) -> int | None:
+    """Returns the first line that an anchor such as `L20`, `L20-L30` or `become_leader` names, or None if the file lacks it."""
+    if path.is_dir():
+        return None
+    lines = _LINE_ANCHOR.fullmatch(anchor)
+    if lines is None:
+        return line_of_definition(path, anchor)
+    return int(lines["first"]) if int(lines["last"] or lines["first"]) <= _line_count(path) else None
 
 
 def _resolve_links(app: Sphinx, tree: nodes.document) -> Iterator[Path]:

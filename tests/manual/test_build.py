@@ -20,8 +20,9 @@ ROOT = Path(__file__).parents[2]
 SMALL_REPOSITORY = {
     "README.md": "# Start\n\n[Guide](docs/guide.md#acksall-and-the-isr)\n",
     "docs/README.md": "# Pages\n\n## Guides\n\n- [Guide](guide.md)\n",
-    "docs/guide.md": "# Guide\n\n## `acks=all` and the ISR\n\nSee [the code](../code/raft.py#L3) and [its folder](../code/).\n",
-    "code/raft.py": "\nFIRST = 1\nMARKUP = '<script>'\n",
+    "docs/guide.md": "# Guide\n\n## `acks=all` and the ISR\n\nSee [the code](../code/raft.py#L3) and [its folder](../code/).\n"
+    "[`vote`](../code/raft.py#vote) is in it.\n",
+    "code/raft.py": "\nFIRST = 1\nMARKUP = '<script>'\ndef vote(): ...\n",
 }
 
 
@@ -45,6 +46,7 @@ def test_link_to_a_line_opens_a_page_with_that_line(tmp_path: Path) -> None:
     manual = tmp_path / "build" / "manual"
     guide = (manual / "docs" / "guide.html").read_text(encoding="utf-8")
     assert 'href="../source/code/raft.py.html#L3"' in guide
+    assert 'href="../source/code/raft.py.html#L4"' in guide, "the link to the name leads to its definition"
     assert "Lessons and labs in your browser" not in guide, "without SITE_URL, there is no site to link to"
     assert re.search(r'id="L3".*MARKUP.*&lt;script&gt;', (manual / "source" / "code" / "raft.py.html").read_text(encoding="utf-8"))
     assert 'href="code/raft.py.html"' in (manual / "source" / "code.html").read_text(encoding="utf-8")
@@ -57,14 +59,14 @@ def test_each_broken_link_and_forgotten_page_fails_the_build(tmp_path: Path) -> 
         "../README.md#no-heading",
         "#no-own-heading",
         "../code/no_file.py",
-        "../code/raft.py#L4",
+        "../code/raft.py#L5",
         "../code/raft.py#name",
     ]
     links = "".join(f"\n[A link]({target})\n" for target in targets)
     guide = f"{SMALL_REPOSITORY['docs/guide.md']}{links}\n![A picture](no-picture.png)\n"
     done = make_docs(small_repository(tmp_path, {"docs/guide.md": guide, "docs/forgotten.md": "# Forgotten\n"}))
     assert done.returncode != 0
-    complaints = ["no-page", "no-heading", "no-own-heading", "no_file.py", "no line #L4", "no line #name", "no-picture.png"]
+    complaints = ["no-page", "no-heading", "no-own-heading", "no_file.py", "no line #L5", "no line #name", "no-picture.png"]
     assert [complaint for complaint in complaints if complaint not in done.stderr] == [], done.stderr
     assert re.search(r"forgotten\.md.*Add a link to it to docs/README\.md", done.stderr)
 

@@ -1,40 +1,28 @@
-"""Each link in the code tour leads to the line that defines the name in its text.
-
-`python -m tests.project.test_code_tour` updates the line numbers after the source has changed.
-"""
+"""Each link in the code tour leads to the definition of the name in its text."""
 
 from __future__ import annotations
 
 import re
 from pathlib import Path
 
-import pytest
+from scripts.manual.definitions import line_of_definition
 
 TOUR = Path(__file__).parents[2] / "docs" / "code-tour.md"
-SOURCE_LINK = re.compile(r"\[`(\w+)`\]\(([\w./]+\.py)#L\d+\)")
+SOURCE_LINK = re.compile(r"\[`(\w+)`\]\(([\w./]+\.py)#\1\)")
 RULE_CHECK = re.compile(r"\bRule\.[A-Z_]+ (not )?in ")
-
-
-def with_current_lines(text: str) -> str:
-    def update(link: re.Match[str]) -> str:
-        name, path = link.groups()
-        lines = (TOUR.parent / path).read_text(encoding="utf-8").splitlines()
-        numbers = [number for number, line in enumerate(lines, 1) if re.match(rf" *(def|class) {name}\b", line)]
-        assert len(numbers) == 1, f"{path} defines {name} {len(numbers)} times"
-        return f"[`{name}`]({path}#L{numbers[0]})"
-
-    return SOURCE_LINK.sub(update, text)
 
 
 def test_every_source_link_leads_to_its_definition() -> None:
     text = TOUR.read_text(encoding="utf-8")
-    assert len(SOURCE_LINK.findall(text)) == text.count(".py#") > 0
-    assert with_current_lines(text) == text, "run: python -m tests.project.test_code_tour"
+    links = SOURCE_LINK.findall(text)
+    assert len(links) == text.count(".py#") > 0, "write each link as [`name`](file.py#name)"
+    assert [(name, path) for name, path in links if line_of_definition(TOUR.parent / path, name) is None] == []
 
 
-def test_a_link_to_a_missing_function_is_detected() -> None:
-    with pytest.raises(AssertionError, match="defines no_such_function 0 times"):
-        with_current_lines("[`no_such_function`](../raftkafka/raft/election.py#L1)")
+def test_only_a_name_with_one_definition_has_a_line(tmp_path: Path) -> None:
+    path = tmp_path / "source.py"
+    path.write_text("class Log:\n    def read(self): ...\n    def read_all(self): ...\ndef read(): ...\n")
+    assert [line_of_definition(path, name) for name in ("Log", "read_all", "read", "write")] == [1, 3, None, None]
 
 
 def test_every_branch_for_a_disabled_rule_has_the_mark_that_the_tour_promises() -> None:
@@ -42,7 +30,3 @@ def test_every_branch_for_a_disabled_rule_has_the_mark_that_the_tour_promises() 
     checks = [line for path in paths for line in path.read_text(encoding="utf-8").splitlines() if RULE_CHECK.search(line)]
     assert len(checks) > 10
     assert [line for line in checks if "unsafe_" not in line] == []
-
-
-if __name__ == "__main__":
-    TOUR.write_text(with_current_lines(TOUR.read_text(encoding="utf-8")), encoding="utf-8")

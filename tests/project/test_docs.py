@@ -166,7 +166,7 @@ def test_links_resolve(page: Path) -> None:
             path, _, heading = link.partition("#")
             target = page.parent / path if path else page
             assert target.exists(), link
-            assert not heading or target.suffix == ".py" or heading in headings(target), link  # test_code_tour.py checks line numbers
+            assert not heading or target.suffix == ".py" or heading in headings(target), link  # test_code_tour.py checks the names
 
 
 @pytest.mark.parametrize(

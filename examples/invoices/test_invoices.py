@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 from confluent_kafka import Consumer, Producer
+
 from invoices import consume, invoice, run
 
 Orders = Callable[[range], None]
@@ -25,7 +26,11 @@ def topics(kafka) -> tuple[str, str]:
 def application(kafka, topics: tuple[str, str]) -> Iterator[None]:
     """Runs the application in a thread during the test."""
     stop = threading.Event()
-    worker = threading.Thread(target=run, args=(kafka.bootstrap, *topics), kwargs={"group": kafka.group(), "stop": stop})
+    worker = threading.Thread(
+        target=run,
+        args=(kafka.bootstrap, *topics),
+        kwargs={"group": kafka.group(), "stop": stop},
+    )
     worker.start()
     yield
     stop.set()
@@ -39,7 +44,10 @@ def order(kafka, topics: tuple[str, str]) -> Orders:
 
     def send(numbers: range) -> None:
         for number in numbers:
-            producer.produce(topics[0], json.dumps({"id": number, "lines": [{"price": 250, "count": 2}]}))
+            producer.produce(
+                topics[0],
+                json.dumps({"id": number, "lines": [{"price": 250, "count": 2}]}),
+            )
         assert producer.flush(10) == 0
 
     return send
@@ -47,8 +55,17 @@ def order(kafka, topics: tuple[str, str]) -> Orders:
 
 @pytest.fixture
 def invoiced(kafka, topics: tuple[str, str]) -> Iterator[Invoices]:
-    """A function that reads `count` invoices, plus any that follow shortly, and returns their order numbers."""
-    consumer = Consumer({"bootstrap.servers": kafka.bootstrap, "group.id": kafka.group(), "auto.offset.reset": "earliest"})
+    """A function that reads `count` invoices, plus any that follow shortly.
+
+    It returns their order numbers.
+    """
+    consumer = Consumer(
+        {
+            "bootstrap.servers": kafka.bootstrap,
+            "group.id": kafka.group(),
+            "auto.offset.reset": "earliest",
+        }
+    )
     consumer.subscribe([topics[1]])
 
     def read(count: int) -> list[int]:
@@ -66,17 +83,25 @@ def invoiced(kafka, topics: tuple[str, str]) -> Iterator[Invoices]:
 
 
 def test_invoice_includes_tax() -> None:
-    assert invoice({"id": 7, "lines": [{"price": 100, "count": 2}]}) == {"order": 7, "net": 200, "tax": 38}
+    assert invoice({"id": 7, "lines": [{"price": 100, "count": 2}]}) == {
+        "order": 7,
+        "net": 200,
+        "tax": 38,
+    }
 
 
-def test_lost_response_does_not_duplicate_an_invoice(kafka, topics, application, order: Orders, invoiced: Invoices) -> None:
+def test_lost_response_does_not_duplicate_an_invoice(
+    kafka, topics, application, order: Orders, invoiced: Invoices
+) -> None:
     with kafka.cluster.drop_response("Produce", client="invoices") as lost:
         order(range(10))
         assert invoiced(10) == list(range(10))
         assert lost.count == 1
 
 
-def test_every_order_gets_one_invoice_when_a_leader_crashes(kafka, topics, application, order: Orders, invoiced: Invoices) -> None:
+def test_every_order_gets_one_invoice_when_a_leader_crashes(
+    kafka, topics, application, order: Orders, invoiced: Invoices
+) -> None:
     order(range(10))
     assert invoiced(10) == list(range(10)), "the application is running"
     order(range(10, 50))

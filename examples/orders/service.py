@@ -1,6 +1,7 @@
-"""An order service with three typical mistakes. `service_fixed.py` is the same service without them.
+"""An order service with three typical mistakes, which `service_fixed.py` corrects.
 
-It accepts orders, and bills each order that it reads back. It runs until it gets SIGTERM.
+It accepts orders, and bills each order that it reads back. It runs until it gets
+SIGTERM.
 """
 
 import itertools
@@ -23,12 +24,16 @@ def accept_orders():
             "bootstrap.servers": BOOTSTRAP,
             "client.id": "checkout",
             "reconnect.backoff.max.ms": 1000,
-            "acks": 1,  # Mistake 1: the leader acknowledges an order before any follower has it.
-            "enable.idempotence": False,  # Mistake 2: a retry stores the order again. This is librdkafka's default.
+            # Mistake 1: the leader acknowledges an order before any follower has it.
+            "acks": 1,
+            # Mistake 2: a retry stores the order again. This is librdkafka's default.
+            "enable.idempotence": False,
         }
     )
     for order in itertools.count(1):
-        producer.produce(TOPIC, key=f"customer-{order % 20}", value=json.dumps({"order": order}))
+        producer.produce(
+            TOPIC, key=f"customer-{order % 20}", value=json.dumps({"order": order})
+        )
         producer.poll(0)
         if stopping.wait(0.02):
             break
@@ -52,13 +57,23 @@ def bill_orders():
         for message in consumer.consume(BATCH_SIZE, timeout=0.2):
             if message.error() is None:
                 print("billed order", json.loads(message.value())["order"])
-                # Mistake 3: this assumes that every batch is full, so the commit skips orders that have not been read.
+                # Mistake 3: this assumes that every batch is full, so the commit skips
+                # orders that have not been read.
                 offsets.setdefault(message.partition(), message.offset() + BATCH_SIZE)
-            elif message.error().code() in (KafkaError.NOT_COORDINATOR, KafkaError.COORDINATOR_NOT_AVAILABLE):
-                # librdkafka does not request the committed offsets again by itself; see docs/reference/librdkafka.md.
+            elif message.error().code() in (
+                KafkaError.NOT_COORDINATOR,
+                KafkaError.COORDINATOR_NOT_AVAILABLE,
+            ):
+                # librdkafka does not request the committed offsets again by itself; see
+                # docs/reference/librdkafka.md.
                 consumer.assign(consumer.position(consumer.assignment()))
         if offsets:
-            consumer.commit(offsets=[TopicPartition(TOPIC, partition, offset) for partition, offset in offsets.items()])
+            consumer.commit(
+                offsets=[
+                    TopicPartition(TOPIC, partition, offset)
+                    for partition, offset in offsets.items()
+                ]
+            )
     consumer.close()
 
 

@@ -1,6 +1,7 @@
 """The order service of `service.py`, with its three mistakes corrected.
 
-It accepts orders, and bills each order that it reads back. It runs until it gets SIGTERM.
+It accepts orders, and bills each order that it reads back. It runs until it gets
+SIGTERM.
 """
 
 import itertools
@@ -23,12 +24,15 @@ def accept_orders():
             "bootstrap.servers": BOOTSTRAP,
             "client.id": "checkout",
             "reconnect.backoff.max.ms": 1000,
-            "acks": "all",  # Fix 1: the leader acknowledges an order once all in-sync replicas have it.
+            # Fix 1: the leader acknowledges an order once all in-sync replicas have it.
+            "acks": "all",
             "enable.idempotence": True,  # Fix 2: the broker recognizes a retry.
         }
     )
     for order in itertools.count(1):
-        producer.produce(TOPIC, key=f"customer-{order % 20}", value=json.dumps({"order": order}))
+        producer.produce(
+            TOPIC, key=f"customer-{order % 20}", value=json.dumps({"order": order})
+        )
         producer.poll(0)
         if stopping.wait(0.02):
             break
@@ -54,11 +58,20 @@ def bill_orders():
                 print("billed order", json.loads(message.value())["order"])
                 # Fix 3: the commit names the offset after the last billed order.
                 offsets[message.partition()] = message.offset() + 1
-            elif message.error().code() in (KafkaError.NOT_COORDINATOR, KafkaError.COORDINATOR_NOT_AVAILABLE):
-                # librdkafka does not request the committed offsets again by itself; see docs/reference/librdkafka.md.
+            elif message.error().code() in (
+                KafkaError.NOT_COORDINATOR,
+                KafkaError.COORDINATOR_NOT_AVAILABLE,
+            ):
+                # librdkafka does not request the committed offsets again by itself; see
+                # docs/reference/librdkafka.md.
                 consumer.assign(consumer.position(consumer.assignment()))
         if offsets:
-            consumer.commit(offsets=[TopicPartition(TOPIC, partition, offset) for partition, offset in offsets.items()])
+            consumer.commit(
+                offsets=[
+                    TopicPartition(TOPIC, partition, offset)
+                    for partition, offset in offsets.items()
+                ]
+            )
     consumer.close()
 
 

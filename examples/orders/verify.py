@@ -1,4 +1,7 @@
-"""The check for `--verify`: the topic must hold each order from the first to the last exactly once."""
+"""The check for `--verify`.
+
+The topic must hold each order from the first to the last exactly once.
+"""
 
 import json
 import os
@@ -9,9 +12,17 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, TopicPartiti
 
 TOPIC = "orders"
 
-consumer = Consumer({"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"], "group.id": "verify", "enable.partition.eof": True})
+consumer = Consumer(
+    {
+        "bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"],
+        "group.id": "verify",
+        "enable.partition.eof": True,
+    }
+)
 unread = set(consumer.list_topics(TOPIC, timeout=30).topics[TOPIC].partitions)
-consumer.assign([TopicPartition(TOPIC, partition, OFFSET_BEGINNING) for partition in unread])
+consumer.assign(
+    [TopicPartition(TOPIC, partition, OFFSET_BEGINNING) for partition in unread]
+)
 orders = Counter()
 while unread:
     message = consumer.poll()
@@ -23,5 +34,8 @@ consumer.close()
 
 missing = max(orders, default=1) - len(orders)
 duplicated = orders.total() - len(orders)
-print(f"{len(orders)} orders are stored, {missing} are missing, and {duplicated} records are duplicates.")
+print(
+    f"{len(orders)} orders are stored, {missing} are missing, "
+    f"and {duplicated} records are duplicates."
+)
 sys.exit(1 if missing or duplicated else 0)

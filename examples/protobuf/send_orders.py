@@ -1,4 +1,8 @@
-"""The input command of the chaos test. It produces an order for each id that it reads, and prints the id once the brokers have it."""
+"""The input command of the chaos test.
+
+It produces an order for each id that it reads, and prints the id once the brokers have
+the order.
+"""
 
 import functools
 import os
@@ -13,10 +17,17 @@ def report(order: OrderPlaced, error: KafkaError | None, _record: Message) -> No
         print(f"{order.order_number} key={order.customer}")
 
 
-producer = Producer({"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"], "enable.idempotence": True})
+producer = Producer(
+    {
+        "bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"],
+        "enable.idempotence": True,
+    }
+)
 for line in sys.stdin:
     number = int(line)
-    order = OrderPlaced(order_number=number, customer=f"c{number % 12}", amount_cents=1999)
+    order = OrderPlaced(
+        order_number=number, customer=f"c{number % 12}", amount_cents=1999
+    )
     producer.produce(
         "orders",
         key=order.customer,

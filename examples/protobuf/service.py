@@ -1,4 +1,7 @@
-"""Writes an invoice for each order. Both are Protobuf messages, and the headers of a record give its type and its tenant."""
+"""Writes an invoice for each order.
+
+Both are Protobuf messages, and the headers of a record give its type and its tenant.
+"""
 
 import logging
 import os
@@ -17,14 +20,26 @@ def invoice_for(record: Message) -> Invoice | None:
     """Returns the invoice for a record, or None if the record is not a valid order."""
     headers = dict(record.headers() or [])
     if headers.get("type") != b"shop.OrderPlaced" or "tenant" not in headers:
-        logging.warning("Skipping offset %d of partition %d, which lacks the headers of an order.", record.offset(), record.partition())
+        logging.warning(
+            "Skipping offset %d of partition %d, which lacks the headers of an order.",
+            record.offset(),
+            record.partition(),
+        )
         return None
     try:
         order = OrderPlaced.FromString(record.value())
     except DecodeError:
-        logging.warning("Skipping offset %d of partition %d, which cannot be decoded.", record.offset(), record.partition())
+        logging.warning(
+            "Skipping offset %d of partition %d, which cannot be decoded.",
+            record.offset(),
+            record.partition(),
+        )
         return None
-    return Invoice(reference=f"INV-{order.order_number}", tenant=headers["tenant"].decode(), amount_cents=order.amount_cents)
+    return Invoice(
+        reference=f"INV-{order.order_number}",
+        tenant=headers["tenant"].decode(),
+        amount_cents=order.amount_cents,
+    )
 
 
 def exit_unless_delivered(error: KafkaError | None, _record: Message) -> None:
@@ -37,29 +52,42 @@ def poll_records(consumer: Consumer) -> list[Message]:
     for message in consumer.consume(500, timeout=0.2):
         if message.error() is None:
             records.append(message)
-        elif message.error().code() in (KafkaError.NOT_COORDINATOR, KafkaError.COORDINATOR_NOT_AVAILABLE):
-            # librdkafka does not request the committed offsets again by itself; see docs/reference/librdkafka.md.
+        elif message.error().code() in (
+            KafkaError.NOT_COORDINATOR,
+            KafkaError.COORDINATOR_NOT_AVAILABLE,
+        ):
+            # librdkafka does not request the committed offsets again by itself; see
+            # docs/reference/librdkafka.md.
             consumer.assign(consumer.position(consumer.assignment()))
     return records
 
 
 def store_offsets(consumer: Consumer, records: list[Message]) -> None:
-    """Marks records as processed. The consumer commits their offsets every five seconds."""
+    """Marks records as processed. The consumer commits their offsets every 5 s."""
     for record in records:
         try:
             consumer.store_offsets(record)
         except KafkaException as error:
-            logging.info("The partition's new owner processes the record again: %s", error)
+            logging.info(
+                "The partition's new owner processes the record again: %s", error
+            )
 
 
 def main() -> None:
     stopping = threading.Event()
     signal.signal(signal.SIGTERM, lambda *_: stopping.set())
-    common = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"], "client.id": "invoicing"}
+    common = {
+        "bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"],
+        "client.id": "invoicing",
+    }
     producer = Producer(common | {"enable.idempotence": True})
-    consumer_config = common | {"group.id": "invoicing", "auto.offset.reset": "earliest"}
+    consumer_config = common | {
+        "group.id": "invoicing",
+        "auto.offset.reset": "earliest",
+    }
     if not MISTAKE:
-        # By default, a record counts as processed as soon as the consumer has returned it.
+        # By default, a record counts as processed as soon as the consumer has returned
+        # it.
         consumer_config["enable.auto.offset.store"] = False
     consumer = Consumer(consumer_config)
     consumer.subscribe(["orders"])
@@ -70,7 +98,13 @@ def main() -> None:
             if invoice is not None:
                 value = invoice.SerializeToString()
                 headers = {"type": "shop.Invoice"}
-                producer.produce("invoices", key=record.key(), value=value, headers=headers, on_delivery=exit_unless_delivered)
+                producer.produce(
+                    "invoices",
+                    key=record.key(),
+                    value=value,
+                    headers=headers,
+                    on_delivery=exit_unless_delivered,
+                )
         producer.flush()
         if not MISTAKE:
             store_offsets(consumer, records)

@@ -1,4 +1,7 @@
-"""The output command of the chaos test: prints the order id of each charge, one on each line."""
+"""The output command of the chaos test.
+
+It prints the order id of each charge, one on each line.
+"""
 
 import os
 import sqlite3

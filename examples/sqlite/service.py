@@ -1,4 +1,4 @@
-"""Reads orders from Kafka, and stores one charge for each of them in an SQLite database."""
+"""Reads orders from Kafka, and stores one charge for each in an SQLite database."""
 
 import json
 import os
@@ -13,10 +13,16 @@ MISTAKE = os.environ.get("MISTAKE") == "1"
 
 def open_database() -> sqlite3.Connection:
     database = sqlite3.connect(os.environ["DATABASE"], timeout=60)
-    database.execute("CREATE TABLE IF NOT EXISTS charges (order_id INTEGER, customer TEXT)")
+    database.execute(
+        "CREATE TABLE IF NOT EXISTS charges (order_id INTEGER, customer TEXT)"
+    )
     if not MISTAKE:
-        # An order arrives again after a crash. The index makes the second insert do nothing.
-        database.execute("CREATE UNIQUE INDEX IF NOT EXISTS one_charge_per_order ON charges (order_id)")
+        # An order arrives again after a crash. The index makes the second insert do
+        # nothing.
+        database.execute(
+            "CREATE UNIQUE INDEX IF NOT EXISTS one_charge_per_order "
+            "ON charges (order_id)"
+        )
     return database
 
 
@@ -25,8 +31,12 @@ def read_orders(consumer: Consumer) -> list:
     for message in consumer.consume(100, timeout=0.1):
         if message.error() is None:
             messages.append(message)
-        elif message.error().code() in (KafkaError.NOT_COORDINATOR, KafkaError.COORDINATOR_NOT_AVAILABLE):
-            # After these errors, librdkafka does not request the committed offsets again by itself.
+        elif message.error().code() in (
+            KafkaError.NOT_COORDINATOR,
+            KafkaError.COORDINATOR_NOT_AVAILABLE,
+        ):
+            # After these errors, librdkafka does not request the committed offsets
+            # again by itself.
             consumer.assign(consumer.position(consumer.assignment()))
     return messages
 
@@ -51,8 +61,12 @@ def main() -> None:
         messages = read_orders(consumer)
         orders = [json.loads(message.value()) for message in messages]
         with database:
-            database.executemany("INSERT INTO charges VALUES (:order, :customer) ON CONFLICT DO NOTHING", orders)
-        # The consumer commits only stored offsets, so it never commits an order before its charge is in the database.
+            database.executemany(
+                "INSERT INTO charges VALUES (:order, :customer) ON CONFLICT DO NOTHING",
+                orders,
+            )
+        # The consumer commits only stored offsets, so it never commits an order before
+        # its charge is in the database.
         for message in messages:
             consumer.store_offsets(message)
     consumer.close()

@@ -10,7 +10,7 @@ import attrs
 from raftkafka.base.disk import Disk
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
-from raftkafka.base.ids import NodeId, TopicId, TopicPartition, random_id
+from raftkafka.base.ids import DirectoryId, NodeId, TopicId, TopicPartition, random_id
 from raftkafka.base.randomness import child_rng
 from raftkafka.base.rules import Rules
 from raftkafka.base.scheduler import CooperativeScheduler
@@ -22,7 +22,7 @@ from raftkafka.broker.coordinators.producer_ids import ProducerIds
 from raftkafka.broker.coordinators.share_groups import ShareGroups
 from raftkafka.broker.effects import CloseConnection, NodeEffect
 from raftkafka.broker.membership.adaptive_timeout import AdaptiveTimeout
-from raftkafka.broker.membership.directory_reports import DirectoryReports
+from raftkafka.broker.membership.directory_reports import DirectoryReports, own_registration, unreported_failures
 from raftkafka.broker.membership.lifecycle import BrokerLifecycle, LifecycleSettings
 from raftkafka.broker.membership.log_reports import LogReporter
 from raftkafka.broker.membership.session import ControllerSession
@@ -40,6 +40,7 @@ from raftkafka.broker.quorum.control_frames import ControlRequest, Hello
 from raftkafka.broker.quorum.control_links import ControlLinks
 from raftkafka.broker.quorum.controller_channel import ControllerChannel
 from raftkafka.broker.quorum.controller_host import ControllerHost
+from raftkafka.broker.quorum.metadata_state import MetadataState
 from raftkafka.broker.quorum.voter_auto_join import AutoJoinSettings, VoterAutoJoin
 from raftkafka.broker.quota.client_quotas import ClientQuotas
 from raftkafka.broker.quota.connection_limits import ConnectionLimits
@@ -54,7 +55,6 @@ from raftkafka.group.coordinator import GroupCoordinator
 from raftkafka.metadata.config_resolver import ConfigResolver
 from raftkafka.metadata.configs import ConfigsImage
 from raftkafka.metadata.image import MetadataImage
-from raftkafka.metadata.records import ScramRecord
 from raftkafka.metadata.topics import TopicsImage
 from raftkafka.raft.config import RaftConfig
 from raftkafka.raft.driver import RaftDriver
@@ -176,6 +176,61 @@ class Ports:
     clock: Callable[[], int]
 
 
+@attrs.frozen
+class NodeSession:
+    """Tells the components whether another node may have taken over. A node without the broker role has no session, and never loses it."""
+
+    session: ControllerSession | None
+
+    def is_lost(self, now_ms: int) -> bool:
+        return self.session is not None and self.session.is_lost(now_ms)
+
+    def is_expired(self, now_ms: int) -> bool:
+        return self.session is not None and self.session.is_expired(now_ms)
+
+
+@attrs.frozen(kw_only=True)
+class _Base:
+    """The inputs of a node, and the parts that need no component."""
+
+    config: BrokerConfig
+    disk: Disk
+    rng: random.Random
+    meta: MetaProperties
+    ports: Ports
+    incarnation_id: bytes
+    failures: Failures
+    resolver: ConfigResolver
+    metadata: MetadataState
+    timeout: AdaptiveTimeout
+    stalls: Stalls = attrs.field(factory=Stalls)
+    scheduler: CooperativeScheduler = attrs.field(factory=CooperativeScheduler)
+
+    def group_config(self, group_id: str) -> GroupConfig:
+        return self.resolver.group(self.metadata.image.configs, group_id)
+
+
+@attrs.frozen(kw_only=True)
+class _Storage:
+    """The logs, the replicas in them, and what the node reports about both."""
+
+    logs: LogManager
+    replicas: ReplicaManager
+    replica_counts: ReplicaCounts
+    log_reporter: LogReporter
+
+
+@attrs.frozen(kw_only=True)
+class _Coordinators:
+    """The group and transaction coordinators, with their logs."""
+
+    groups: GroupCoordinator
+    group_log: ReplicaCoordinatorLog
+    transactions: TransactionCoordinator
+    transaction_log: ReplicaCoordinatorLog
+    producer_ids: ProducerIds
+
+
 def build_components(
     *,
     config: BrokerConfig,
@@ -186,199 +241,77 @@ def build_components(
     request_timer: Callable[[], int] | None = None,
     clock_ms: Callable[[], int] | None = None,
 ) -> Components:
-    """Builds the components. They open no logs and send nothing until the node starts."""
-    failures = Failures(ports.emit)
+    """Builds the components. They open no logs and send nothing until the node starts.
+
+    Each step uses only what the earlier steps have built. Several steps draw from `rng`, so their order decides the run of a seed.
+    """
+    base = _base(config, disk, rng, meta, ports)
     counts = NodeCounts(clock=ports.clock)
-    incarnation_id = random_id(rng)
-    scheduler = CooperativeScheduler()
-    voters = {node_id: (address.host, address.port) for node_id, address in sorted(config.quorum_voters.items())}
-    raft = _raft(config, disk, rng, meta, voters)
-    resolver = ConfigResolver(node_id=config.node_id, static=config.static)
-    logs = _logs(config, disk, resolver, rng)
-    logs.failures = failures
-    stalls, timeout = Stalls(), AdaptiveTimeout(config.broker_session_timeout_ms, adapts=not config.like_kafka)
-    channel = ControllerChannel(
-        send=ports.send_control,
-        first_correlation_id=int.from_bytes(incarnation_id[:CORRELATION_ID_BYTES]),
-        clock=ports.clock,
-        on_round_trip=timeout.observe,
-    )
-    lifecycle: BrokerLifecycle | None = None
-    directories: DirectoryReports | None = None
-
-    def broker_epoch() -> int:
-        return lifecycle.broker_epoch if lifecycle is not None else -1
-
-    def session_lost(now_ms: int) -> bool:
-        return lifecycle is not None and lifecycle.session.is_lost(now_ms)
-
-    def session_expired(now_ms: int) -> bool:
-        return lifecycle is not None and lifecycle.session.is_expired(now_ms)
-
-    def has_current_acls(now_ms: int) -> bool:
-        return not session_lost(now_ms) and (lifecycle is None or lifecycle.is_awaited_by_controller)
-
-    def group_config(group_id: str) -> GroupConfig:
-        return resolver.group(services.image.configs, group_id)
-
-    replicas = _replicas(config, logs, resolver, rng, scheduler, failures)
-    replicas.session_expired = lambda now_ms: lifecycle is not None and lifecycle.session.is_expired(now_ms)
-    replicas.use_voters(lambda: raft.state.voters)
-    replicas.grace_ms = lambda since_ms, now_ms: stalls.total_ms(since_ms) + timeout.extra_ms(now_ms)
-    replica_counts = ReplicaCounts(config.node_id, replicas)
-    logs.high_watermark_of = replicas.hosted_high_watermark
-    logs.retention.on_log_start_moved = replicas.log_start_moved
-    group_log = ReplicaCoordinatorLog(replicas)
-    topics = ImageTopicLookup(lambda: services.image)
-    groups = GroupCoordinator(
-        log=group_log,
-        topics=topics,
-        scheduler=scheduler,
-        settings=config,
-        rng=child_rng(rng),
-        group_config=group_config,
-        session_lost=session_lost,
-        session_expired=session_expired,
-        failures=failures,
-    )
-    producer_ids = ProducerIds(channel, node_id=config.node_id, broker_epoch=broker_epoch)
-    transaction_log = ReplicaCoordinatorLog(replicas)
-    transactions = TransactionCoordinator(
-        log=transaction_log,
-        topics=topics,
-        scheduler=scheduler,
-        settings=config,
-        cluster_version=lambda: services.image.features.get(TRANSACTION_VERSION, 0),
-        allocate_producer_id=producer_ids.allocate,
-        session_lost=session_lost,
-        session_expired=session_expired,
-        failures=failures,
-    )
-    log_reporter = LogReporter(config.node_id, logs, replicas)
-    services = Services(
-        node_id=config.node_id,
-        config=config,
-        cluster_id=meta.cluster_id,
-        image=MetadataImage(cluster_id=meta.cluster_id),
-        raft=raft,
-        logs=logs,
-        replicas=replicas,
-        replica_counts=replica_counts,
-        log_reporter=log_reporter,
-        requests=RequestCounts(clock_ms),
-        groups=groups,
-        transactions=transactions,
-        channel=channel,
-        producer_ids=producer_ids,
-        suspects=Suspects(),
-        quotas=ClientQuotas(window_count=config.quota_window_num, window_ms=config.quota_window_size_seconds * 1_000),
-        connections=ConnectionLimits(config),
-        muted=ports.muted,
-        clock=ports.clock,
-        request_timer=request_timer,
-        close_connection=lambda connection, reason: ports.emit(CloseConnection(connection, reason)),
-        failures=failures,
-        authorizer=authorizer_of(config.security_keys, lambda: services.image.acls),
-        has_current_acls=has_current_acls,
-    )
-    peers = InterBrokerClient(
-        node_id=config.node_id,
-        incarnation_id=incarnation_id,
-        endpoint_of=lambda node_id: services.endpoint(node_id, config.inter_broker_listener_name),
-        emit=ports.emit,
-        failures=failures,
-    )
-    services.share = ShareGroups(
-        services,
-        peers=peers,
-        scheduler=scheduler,
-        group_config=group_config,
-        session_lost=session_lost,
-        session_expired=session_expired,
-        emit=ports.emit,
-    )
-    groups.send_share_state_requests = services.share.send_state_requests
-    groups.fetch_end_offsets = services.share.fetch_end_offsets
-    if config.is_broker:
-        lifecycle = BrokerLifecycle(
-            _lifecycle_settings(config, meta, incarnation_id, logs),
-            channel,
-            applied_offset=lambda: services.applied_offset,
-            ready=lambda: services.has_assumed_roles,
-            lost=lambda: logs.lost,
-            session=_session(config, raft, lambda: services.applied_offset),
-            timeout=timeout,
-            unreported_failures=lambda: directories.unreported_failures() if directories is not None else (),
-            log_reports=log_reporter.reports,
-            followed_epoch=lambda: followed_epoch(raft.state),
-            traffic=replica_counts,
-        )
-        directories = DirectoryReports(
-            node_id=config.node_id,
-            logs=logs,
-            channel=channel,
-            lifecycle=lifecycle,
-            image=lambda: services.image,
-            failure_timeout_ms=config.log_dir_failure_timeout_ms,
-        )
-    log = MetadataLog(raft, counts.commits)
-    controller = _controller(config, meta, log, read_initial_users(disk, config), rng, failures) if config.is_controller else None
+    raft = _raft(base)
+    channel = _channel(base)
+    session = NodeSession(_session(base, raft) if config.is_broker else None)
+    storage = _storage(base, raft, session)
+    lifecycle = _lifecycle(base, raft, channel, session.session, storage) if session.session is not None else None
+    coordinators = _coordinators(base, channel, session, storage, lifecycle)
+    services = _services(base, raft, channel, session, storage, lifecycle, coordinators, RequestCounts(clock_ms), request_timer)
+    peers = _peers(base, services)
+    _add_share_groups(base, session, services, peers)
+    controller = _controller(base, MetadataLog(raft, counts.commits)) if config.is_controller else None
     return Components(
         services=services,
         raft=raft,
-        logs=logs,
-        replicas=replicas,
-        replica_counts=replica_counts,
+        logs=storage.logs,
+        replicas=storage.replicas,
+        replica_counts=storage.replica_counts,
         counts=counts,
-        groups=groups,
-        group_log=group_log,
-        transactions=transactions,
-        transaction_log=transaction_log,
+        groups=coordinators.groups,
+        group_log=coordinators.group_log,
+        transactions=coordinators.transactions,
+        transaction_log=coordinators.transaction_log,
         peers=peers,
         channel=channel,
-        links=ControlLinks(
-            hello=Hello(cluster_id=meta.cluster_id, node_id=config.node_id, incarnation_id=incarnation_id),
-            peers=voters,
-            redial_backoff_ms=config.controller_quorum_retry_backoff_ms,
-            contacts=_contacts(config),
-            emit=ports.emit,
-            schedule_flush=ports.schedule_flush,
-            restarted=ports.peer_restarted,
-            unreachable=ports.peer_unreachable,
-            connected=ports.peer_connected,
-            learned=raft.add_contact,
-            admits=lambda connection: may_act_for_cluster(services.authorizer, connection.principal, connection.client_host),
-        ),
-        router=Router(services, ports.schedule_flush, scheduler),
+        links=_links(base, raft, services.authorizer),
+        router=Router(services, ports.schedule_flush, base.scheduler),
         controller=controller,
-        controller_host=_controller_host(config, controller, raft, meta, failures, services.authorizer) if controller is not None else None,
+        controller_host=_controller_host(base, controller, raft, services.authorizer) if controller is not None else None,
         lifecycle=lifecycle,
-        directories=directories,
-        log_reporter=log_reporter,
+        directories=_directories(base, channel, storage.logs, lifecycle) if lifecycle is not None else None,
+        log_reporter=storage.log_reporter,
         voter_auto_join=VoterAutoJoin(_auto_join_settings(config, meta), raft, channel, ports.emit) if config.is_controller else None,
         authenticator=_authenticator(config, services, rng, ports),
-        scheduler=scheduler,
-        stalls=stalls,
-        timeout=timeout,
+        scheduler=base.scheduler,
+        stalls=base.stalls,
+        timeout=base.timeout,
         emit=ports.emit,
     )
 
 
-def _contacts(config: BrokerConfig) -> list[tuple[str, int]]:
-    """Returns the addresses at which this node looks for the quorum. The config often lists the node's own address, which is left out."""
-    own = config.controller_endpoint
-    return [(each.host, each.port) for each in config.quorum_contacts if own is None or (each.host, each.port) != (own.host, own.port)]
+def _base(config: BrokerConfig, disk: Disk, rng: random.Random, meta: MetaProperties, ports: Ports) -> _Base:
+    return _Base(
+        config=config,
+        disk=disk,
+        rng=rng,
+        meta=meta,
+        ports=ports,
+        incarnation_id=random_id(rng),
+        failures=Failures(ports.emit),
+        resolver=ConfigResolver(node_id=config.node_id, static=config.static),
+        metadata=MetadataState(image=MetadataImage(cluster_id=meta.cluster_id)),
+        timeout=AdaptiveTimeout(config.broker_session_timeout_ms, adapts=not config.like_kafka),
+    )
 
 
-def _raft(config: BrokerConfig, disk: Disk, rng: random.Random, meta: MetaProperties, voters: dict[NodeId, tuple[str, int]]) -> RaftDriver:
+def _raft(base: _Base) -> RaftDriver:
+    config = base.config
+    listener = config.controller_listener_name
     return RaftDriver(
         node_id=config.node_id,
-        directory_id=meta.directory_id,
-        voters={node_id: Voter(endpoints=((config.controller_listener_name, host, port),)) for node_id, (host, port) in voters.items()},
-        disk=disk,
+        directory_id=base.meta.directory_id,
+        voters={node_id: Voter(endpoints=((listener, host, port),)) for node_id, (host, port) in _voter_addresses(config).items()},
+        disk=base.disk,
         directory=f"{config.metadata_log_dir}/{METADATA_DIRECTORY}",
         config=raft_config(config),
-        rng=child_rng(rng),
+        rng=child_rng(base.rng),
     )
 
 
@@ -399,17 +332,267 @@ def raft_config(config: BrokerSettings) -> RaftConfig:
     )
 
 
+def _voter_addresses(config: BrokerConfig) -> dict[NodeId, tuple[str, int]]:
+    return {node_id: (address.host, address.port) for node_id, address in sorted(config.quorum_voters.items())}
+
+
+def _channel(base: _Base) -> ControllerChannel:
+    return ControllerChannel(
+        send=base.ports.send_control,
+        first_correlation_id=int.from_bytes(base.incarnation_id[:CORRELATION_ID_BYTES]),
+        clock=base.ports.clock,
+        on_round_trip=base.timeout.observe,
+    )
+
+
+def _session(base: _Base, raft: RaftDriver) -> ControllerSession:
+    config = base.config
+    return ControllerSession(
+        timeout_ms=config.broker_session_timeout_ms,
+        applied_offset=lambda: base.metadata.applied_offset,
+        is_irreplaceable=lambda: len(raft.state.voters) == 1 and config.node_id in raft.state.voters,
+        disabled_rules=_skipped_rules(config),
+    )
+
+
 def _skipped_rules(config: BrokerConfig) -> Rules:
     """Returns the safety rules that the session and the replicas skip."""
     return config.disabled_rules | RULES_THAT_KAFKA_LACKS if config.like_kafka else config.disabled_rules
 
 
-def _session(config: BrokerConfig, raft: RaftDriver, applied_offset: Callable[[], int]) -> ControllerSession:
-    return ControllerSession(
-        timeout_ms=config.broker_session_timeout_ms,
-        applied_offset=applied_offset,
-        is_irreplaceable=lambda: len(raft.state.voters) == 1 and config.node_id in raft.state.voters,
-        disabled_rules=_skipped_rules(config),
+def _storage(base: _Base, raft: RaftDriver, session: NodeSession) -> _Storage:
+    config = base.config
+    logs = LogManager(
+        disk=base.disk,
+        log_dirs=config.log_dirs,
+        settings=config,
+        default_config=base.resolver.topic(ConfigsImage(), ""),
+        rng=child_rng(base.rng),
+        failures=base.failures,
+    )
+    logs.placement.cordon(config.cordoned_log_dirs)
+    replicas = ReplicaManager(
+        node_id=config.node_id,
+        logs=logs,
+        settings=attrs.evolve(config, disabled_rules=_skipped_rules(config)),
+        topic_config=lambda image, topic: base.resolver.topic(image.configs, topic),
+        rng=child_rng(base.rng),
+        scheduler=base.scheduler,
+        failures=base.failures,
+        voters=lambda: raft.state.voters,
+        session_expired=session.is_expired,
+        grace_ms=lambda since_ms, now_ms: base.stalls.total_ms(since_ms) + base.timeout.extra_ms(now_ms),
+    )
+    # The logs and the replicas call each other, so one direction can be connected only after both exist.
+    logs.high_watermark_of = replicas.hosted_high_watermark
+    logs.retention.on_log_start_moved = replicas.log_start_moved
+    return _Storage(
+        logs=logs,
+        replicas=replicas,
+        replica_counts=ReplicaCounts(config.node_id, replicas),
+        log_reporter=LogReporter(config.node_id, logs, replicas),
+    )
+
+
+def _lifecycle(base: _Base, raft: RaftDriver, channel: ControllerChannel, session: ControllerSession, storage: _Storage) -> BrokerLifecycle:
+    logs = storage.logs
+    metadata = base.metadata
+
+    def failed_directories(broker_epoch: int) -> tuple[DirectoryId, ...]:
+        return unreported_failures(logs.placement, own_registration(metadata.image, base.config.node_id, broker_epoch))
+
+    return BrokerLifecycle(
+        lambda: _lifecycle_settings(base, logs),
+        channel,
+        applied_offset=lambda: metadata.applied_offset,
+        ready=lambda: metadata.has_assumed_roles,
+        lost=lambda: logs.lost,
+        session=session,
+        timeout=base.timeout,
+        unreported_failures=failed_directories,
+        log_reports=storage.log_reporter.reports,
+        followed_epoch=lambda: followed_epoch(raft.state),
+        traffic=storage.replica_counts,
+    )
+
+
+def _lifecycle_settings(base: _Base, logs: LogManager) -> LifecycleSettings:
+    config = base.config
+    return LifecycleSettings(
+        node_id=config.node_id,
+        cluster_id=base.meta.cluster_id,
+        incarnation_id=base.incarnation_id,
+        listeners=config.advertised_listeners,
+        rack=config.broker_rack,
+        directories=logs.placement.online_ids() or (base.meta.directory_id,),
+        previous_broker_epoch=logs.previous_broker_epoch,
+        is_copy=logs.is_copy,
+        was_shut_down=all(directory.clean for directory in logs.placement.directories),
+        config=config,
+    )
+
+
+def _coordinators(
+    base: _Base, channel: ControllerChannel, session: NodeSession, storage: _Storage, lifecycle: BrokerLifecycle | None
+) -> _Coordinators:
+    metadata = base.metadata
+    topics = ImageTopicLookup(lambda: metadata.image)
+    group_log = ReplicaCoordinatorLog(storage.replicas)
+    groups = GroupCoordinator(
+        log=group_log,
+        topics=topics,
+        scheduler=base.scheduler,
+        settings=base.config,
+        rng=child_rng(base.rng),
+        group_config=base.group_config,
+        session_lost=session.is_lost,
+        session_expired=session.is_expired,
+        failures=base.failures,
+    )
+    producer_ids = ProducerIds(
+        channel, node_id=base.config.node_id, broker_epoch=lambda: lifecycle.broker_epoch if lifecycle is not None else -1
+    )
+    transaction_log = ReplicaCoordinatorLog(storage.replicas)
+    transactions = TransactionCoordinator(
+        log=transaction_log,
+        topics=topics,
+        scheduler=base.scheduler,
+        settings=base.config,
+        cluster_version=lambda: metadata.image.features.get(TRANSACTION_VERSION, 0),
+        allocate_producer_id=producer_ids.allocate,
+        session_lost=session.is_lost,
+        session_expired=session.is_expired,
+        failures=base.failures,
+    )
+    return _Coordinators(
+        groups=groups, group_log=group_log, transactions=transactions, transaction_log=transaction_log, producer_ids=producer_ids
+    )
+
+
+def _services(
+    base: _Base,
+    raft: RaftDriver,
+    channel: ControllerChannel,
+    session: NodeSession,
+    storage: _Storage,
+    lifecycle: BrokerLifecycle | None,
+    coordinators: _Coordinators,
+    requests: RequestCounts,
+    request_timer: Callable[[], int] | None,
+) -> Services:
+    config = base.config
+    ports = base.ports
+
+    def has_current_acls(now_ms: int) -> bool:
+        return not session.is_lost(now_ms) and (lifecycle is None or lifecycle.is_awaited_by_controller)
+
+    return Services(
+        node_id=config.node_id,
+        config=config,
+        cluster_id=base.meta.cluster_id,
+        metadata=base.metadata,
+        raft=raft,
+        logs=storage.logs,
+        replicas=storage.replicas,
+        replica_counts=storage.replica_counts,
+        log_reporter=storage.log_reporter,
+        requests=requests,
+        groups=coordinators.groups,
+        transactions=coordinators.transactions,
+        channel=channel,
+        producer_ids=coordinators.producer_ids,
+        suspects=Suspects(),
+        quotas=ClientQuotas(window_count=config.quota_window_num, window_ms=config.quota_window_size_seconds * 1_000),
+        connections=ConnectionLimits(config),
+        muted=ports.muted,
+        clock=ports.clock,
+        request_timer=request_timer,
+        close_connection=lambda connection, reason: ports.emit(CloseConnection(connection, reason)),
+        failures=base.failures,
+        authorizer=authorizer_of(config.security_keys, lambda: base.metadata.image.acls),
+        has_current_acls=has_current_acls,
+    )
+
+
+def _peers(base: _Base, services: Services) -> InterBrokerClient:
+    return InterBrokerClient(
+        node_id=base.config.node_id,
+        incarnation_id=base.incarnation_id,
+        endpoint_of=lambda node_id: services.endpoint(node_id, base.config.inter_broker_listener_name),
+        emit=base.ports.emit,
+        failures=base.failures,
+    )
+
+
+def _add_share_groups(base: _Base, session: NodeSession, services: Services, peers: InterBrokerClient) -> None:
+    """Share groups use the services and are one of them, so they are connected after the services exist."""
+    services.share = ShareGroups(
+        services,
+        peers=peers,
+        scheduler=base.scheduler,
+        group_config=base.group_config,
+        session_lost=session.is_lost,
+        session_expired=session.is_expired,
+        emit=base.ports.emit,
+    )
+    services.groups.send_share_state_requests = services.share.send_state_requests
+    services.groups.fetch_end_offsets = services.share.fetch_end_offsets
+
+
+def _controller(base: _Base, log: MetadataLog) -> QuorumController:
+    return QuorumController(
+        node_id=base.config.node_id,
+        cluster_id=base.meta.cluster_id,
+        log=log,
+        settings=base.config,
+        initial_records=read_initial_users(base.disk, base.config),
+        rng=child_rng(base.rng),
+        failures=base.failures,
+    )
+
+
+def _links(base: _Base, raft: RaftDriver, authorizer: Authorizer | None) -> ControlLinks:
+    config = base.config
+    ports = base.ports
+    return ControlLinks(
+        hello=Hello(cluster_id=base.meta.cluster_id, node_id=config.node_id, incarnation_id=base.incarnation_id),
+        peers=_voter_addresses(config),
+        redial_backoff_ms=config.controller_quorum_retry_backoff_ms,
+        contacts=_contacts(config),
+        emit=ports.emit,
+        schedule_flush=ports.schedule_flush,
+        restarted=ports.peer_restarted,
+        unreachable=ports.peer_unreachable,
+        connected=ports.peer_connected,
+        learned=raft.add_contact,
+        admits=lambda connection: may_act_for_cluster(authorizer, connection.principal, connection.client_host),
+    )
+
+
+def _contacts(config: BrokerConfig) -> list[tuple[str, int]]:
+    """Returns the addresses at which this node looks for the quorum. The config often lists the node's own address, which is left out."""
+    own = config.controller_endpoint
+    return [(each.host, each.port) for each in config.quorum_contacts if own is None or (each.host, each.port) != (own.host, own.port)]
+
+
+def _controller_host(base: _Base, controller: QuorumController, raft: RaftDriver, authorizer: Authorizer | None) -> ControllerHost:
+    config = base.config
+    mutations = MutationQuota(
+        window_count=config.controller_quota_window_num,
+        window_ms=config.controller_quota_window_size_seconds * 1_000,
+        default_partitions=config.num_partitions,
+    )
+    return ControllerHost(controller, raft, base.meta.cluster_id, mutations, base.failures, authorizer)
+
+
+def _directories(base: _Base, channel: ControllerChannel, logs: LogManager, lifecycle: BrokerLifecycle) -> DirectoryReports:
+    return DirectoryReports(
+        node_id=base.config.node_id,
+        logs=logs,
+        channel=channel,
+        lifecycle=lifecycle,
+        image=lambda: base.metadata.image,
+        failure_timeout_ms=base.config.log_dir_failure_timeout_ms,
     )
 
 
@@ -421,25 +604,6 @@ def _auto_join_settings(config: BrokerConfig, meta: MetaProperties) -> AutoJoinS
         cluster_id=meta.cluster_id,
         endpoints=((endpoint.name, endpoint.host, endpoint.port),) if endpoint is not None else (),
         joins=config.controller_quorum_auto_join_enable,
-    )
-
-
-def _controller(
-    config: BrokerConfig,
-    meta: MetaProperties,
-    log: MetadataLog,
-    users: Sequence[ScramRecord],
-    rng: random.Random,
-    failures: Failures,
-) -> QuorumController:
-    return QuorumController(
-        node_id=config.node_id,
-        cluster_id=meta.cluster_id,
-        log=log,
-        settings=config,
-        initial_records=users,
-        rng=child_rng(rng),
-        failures=failures,
     )
 
 
@@ -462,66 +626,4 @@ def _authenticator(config: BrokerConfig, services: Services, rng: random.Random,
         schedule_flush=ports.schedule_flush,
         close=services.close_connection,
         mute=ports.muted.mute,
-    )
-
-
-def _controller_host(
-    config: BrokerConfig,
-    controller: QuorumController,
-    raft: RaftDriver,
-    meta: MetaProperties,
-    failures: Failures,
-    authorizer: Authorizer | None,
-) -> ControllerHost:
-    mutations = MutationQuota(
-        window_count=config.controller_quota_window_num,
-        window_ms=config.controller_quota_window_size_seconds * 1_000,
-        default_partitions=config.num_partitions,
-    )
-    return ControllerHost(controller, raft, meta.cluster_id, mutations, failures, authorizer)
-
-
-def _lifecycle_settings(
-    config: BrokerConfig, meta: MetaProperties, incarnation_id: bytes, logs: LogManager
-) -> Callable[[], LifecycleSettings]:
-    def settings() -> LifecycleSettings:
-        return LifecycleSettings(
-            node_id=config.node_id,
-            cluster_id=meta.cluster_id,
-            incarnation_id=incarnation_id,
-            listeners=config.advertised_listeners,
-            rack=config.broker_rack,
-            directories=logs.placement.online_ids() or (meta.directory_id,),
-            previous_broker_epoch=logs.previous_broker_epoch,
-            is_copy=logs.is_copy,
-            was_shut_down=all(directory.clean for directory in logs.placement.directories),
-            config=config,
-        )
-
-    return settings
-
-
-def _logs(config: BrokerConfig, disk: Disk, resolver: ConfigResolver, rng: random.Random) -> LogManager:
-    defaults = resolver.topic(ConfigsImage(), "")
-    logs = LogManager(disk=disk, log_dirs=config.log_dirs, settings=config, default_config=defaults, rng=child_rng(rng))
-    logs.placement.cordon(config.cordoned_log_dirs)
-    return logs
-
-
-def _replicas(
-    config: BrokerConfig,
-    logs: LogManager,
-    resolver: ConfigResolver,
-    rng: random.Random,
-    scheduler: CooperativeScheduler,
-    failures: Failures,
-) -> ReplicaManager:
-    return ReplicaManager(
-        node_id=config.node_id,
-        logs=logs,
-        settings=attrs.evolve(config, disabled_rules=_skipped_rules(config)),
-        topic_config=lambda image, topic: resolver.topic(image.configs, topic),
-        rng=child_rng(rng),
-        scheduler=scheduler,
-        failures=failures,
     )

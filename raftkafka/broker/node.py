@@ -651,7 +651,9 @@ class BrokerNode:
         components.lifecycle.metadata_applied(now_ms)
         components.lifecycle.tick(now_ms)
         message = MetadataApplied(
-            node_id=self.config.node_id, broker_epoch=components.lifecycle.broker_epoch, applied_offset=components.services.applied_offset
+            node_id=self.config.node_id,
+            broker_epoch=components.lifecycle.broker_epoch,
+            applied_offset=components.services.metadata.applied_offset,
         )
         controller = components.channel.controller
         if controller == self.config.node_id:

@@ -20,6 +20,7 @@ from raftkafka.broker.metrics.request_counts import PartitionResult, RequestCoun
 from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.network.inter_broker_client import PeerLinks
 from raftkafka.broker.quorum.controller_channel import ControllerChannel
+from raftkafka.broker.quorum.metadata_state import MetadataState
 from raftkafka.broker.quota.client_quotas import ClientQuotas
 from raftkafka.broker.quota.connection_limits import ConnectionLimits
 from raftkafka.broker.quota.muted_connections import MutedConnections
@@ -37,12 +38,12 @@ from raftkafka.transaction.coordinator import TransactionCoordinator
 
 @attrs.define(eq=False, kw_only=True)
 class Services:
-    """The components and shared state of one broker. `image` is replaced whenever metadata is applied."""
+    """The components and shared state of one broker."""
 
     node_id: NodeId
     config: BrokerConfig
     cluster_id: str
-    image: MetadataImage
+    metadata: MetadataState
     raft: RaftDriver
     logs: LogManager
     replicas: ReplicaManager
@@ -64,12 +65,6 @@ class Services:
     """A monotonic clock in nanoseconds that measures how long requests take. It is None in the simulator."""
     requests: RequestCounts = attrs.field(factory=RequestCounts)
     log_levels: LogLevels = attrs.field(factory=LogLevels)
-    applied_offset: int = -1
-    """The last metadata offset that the broker, including all its replicas, has applied. `image` may be ahead of it."""
-    has_assumed_roles: bool = False
-    """Whether the logs are open and every replica has assumed the role that the metadata gives it. Until then the broker asks to stay
-    fenced.
-    """
     close_connection: Callable[[Connection, str], None]
     failures: Failures
     authorizer: Authorizer | None = None
@@ -84,6 +79,11 @@ class Services:
     marker_positions: MarkerPositions = attrs.field(factory=MarkerPositions)
     share: ShareGroups = attrs.field(init=False)
     """`build_components` sets this field right after construction, because share groups use these services themselves."""
+
+    @property
+    def image(self) -> MetadataImage:
+        """The current metadata image."""
+        return self.metadata.image
 
     def count_partition_errors(self, api_key: int, results: Sequence[PartitionResult]) -> None:
         """Counts the partition errors of a Produce or Fetch response in the metrics."""

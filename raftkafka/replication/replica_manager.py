@@ -79,7 +79,11 @@ class ReplicaManager:
         rng: random.Random,
         scheduler: CooperativeScheduler,
         failures: Failures | None = None,
+        voters: Callable[[], Collection[NodeId]] = tuple,
+        session_expired: Callable[[int], bool] = lambda now_ms: False,
+        grace_ms: Callable[[int, int], int] = lambda since_ms, now_ms: 0,
     ) -> None:
+        """`voters` returns the voters of the metadata quorum."""
         self._logs = logs
         self._scheduler = scheduler
         self._settings = settings
@@ -92,6 +96,7 @@ class ReplicaManager:
             disabled_rules=settings.disabled_rules,
             failures=failures,
         )
+        self._replicas.voters = voters
         self._acknowledgements = Acknowledgements(self._replicas)
         self._replicas.reject_acks_from = self._acknowledgements.reject_from
         self._produce = ProduceService(self._replicas, self._acknowledgements)
@@ -118,11 +123,11 @@ class ReplicaManager:
         self._moved_since_checkpoint = False
         self.unreachable = self._replicas.unreachable
         self.sequence_gaps = self._replicas.gaps
-        self.session_expired: Callable[[int], bool] = lambda now_ms: False
+        self.session_expired = session_expired
         """Returns whether the broker's session has expired. The replicas never see a shorter lapse, because the node holds requests back
         meanwhile.
         """
-        self.grace_ms: Callable[[int, int], int] = lambda since_ms, now_ms: 0
+        self.grace_ms = grace_ms
         """Returns how much of a follower's silence since a given time is excused because this broker was stalled or its host is slow."""
         self.on_processed: Callable[[Iterable[Partition]], None] | None = None
         """A hook for invariant checkers. It is called with the partitions that changed."""
@@ -180,10 +185,6 @@ class ReplicaManager:
         """
         if leader.is_under_replicated:
             self._replicas.mark_dirty(leader.partition)
-
-    def use_voters(self, voters: Callable[[], Collection[NodeId]]) -> None:
-        """Sets the function that returns the voters of the metadata quorum."""
-        self._replicas.voters = voters
 
     # Producers.
 

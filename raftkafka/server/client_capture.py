@@ -158,7 +158,7 @@ class ClientCapture:
         if services.image is self._scanned_image:
             return False
         # The replicas may need several steps to apply an image.
-        self._scanned_image = services.image if services.has_assumed_roles and services.replicas.has_applied_all else None
+        self._scanned_image = services.image if services.metadata.has_assumed_roles and services.replicas.has_applied_all else None
         leading = {
             key: each for key, each in services.replicas.hosted.items() if each.leader is not None and each.topic not in _SKIPPED_TOPICS
         }

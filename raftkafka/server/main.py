@@ -264,7 +264,7 @@ def _tls(config: BrokerConfig, node: BrokerNode, log: ServerLog, clock: NodeCloc
         """Whether the metadata has caught up with this broker's registration. The controller listener is needed to get there."""
         if lifecycle is None or listener == config.controller_listener_name:
             return True
-        return services.has_assumed_roles or 0 <= lifecycle.broker_epoch <= services.image.offset
+        return services.metadata.has_assumed_roles or 0 <= lifecycle.broker_epoch <= services.image.offset
 
     def settings_of(listener: str, dynamic: Mapping[str, str] | None = None) -> TlsSettings:
         changed = dynamic_keys() if dynamic is None else dynamic

@@ -80,6 +80,7 @@ class LogManager:
         settings: BrokerSettings | None = None,
         default_config: LogConfig | None = None,
         rng: random.Random | None = None,
+        failures: Failures | None = None,
     ) -> None:
         self.previous_broker_epoch = CLEAN_EPOCH_UNKNOWN
         """The broker epoch of the previous process, if it lost no data: it shut down cleanly, or was killed without a reboot of the host.
@@ -99,8 +100,8 @@ class LogManager:
         """The broker epoch of this process, set by `registered`. No log is created before that."""
         self.on_replaced: Callable[[PartitionLog], None] | None = None
         """Called with the new log object when a move to another directory completes."""
-        self.failures = Failures()
-        """Contains unexpected exceptions, so that each affects only one log. The node replaces it with its own instance."""
+        self.failures = failures if failures is not None else Failures()
+        """Contains unexpected exceptions, so that each affects only one log."""
         self._disk = disk
         self._settings = settings = settings or BrokerSettings()
         self._default_config = default_config or LogConfig()

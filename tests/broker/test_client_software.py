@@ -20,7 +20,7 @@ def test_every_client_library_gets_the_responses_of_apache_kafka(software: str) 
     services = node.node.components.services
     endpoint = Endpoint(name="PLAINTEXT", host="127.0.0.1", port=9094)
     fenced = BrokerRegistration(node_id=NodeId(2), broker_epoch=1, incarnation_id=bytes(16), endpoints=(endpoint,), rack=None, fenced=True)
-    services.image = attrs.evolve(services.image, brokers={**services.image.brokers, fenced.node_id: fenced})
+    services.metadata.image = attrs.evolve(services.image, brokers={**services.image.brokers, fenced.node_id: fenced})
     connection = node.connect()
     hello = ApiVersionsRequest(client_software_name=software, client_software_version="2.16.0")
     node.request(hello, ApiVersionsResponse, version=3, connection=connection)

@@ -18,7 +18,7 @@ def one_of_two() -> OneNode:
     services = node.node.components.services
     own = services.image.brokers[NodeId(1)]
     other = attrs.evolve(own, node_id=NodeId(2), incarnation_id=b"2" * 16)
-    services.image = attrs.evolve(services.image, brokers={**services.image.brokers, NodeId(2): other})
+    services.metadata.image = attrs.evolve(services.image, brokers={**services.image.brokers, NodeId(2): other})
     return node
 
 

@@ -81,7 +81,7 @@ def test_replica_roles_are_applied_in_steps() -> None:
         replicas = [node.node.components.replicas.partition(log.key) for log in node.node.components.logs]
         hosted.append(sum(replica is not None for replica in replicas))
         led.append(sum(replica is not None and replica.leader is not None for replica in replicas))
-        assert hosted[-1] == 600 or not node.node.components.services.has_assumed_roles
+        assert hosted[-1] == 600 or not node.node.components.services.metadata.has_assumed_roles
     assert len(set(hosted)) > 5
     assert len(set(led)) > 5
     assert node.node.components.scheduler.longest_step_us <= STEP_US

@@ -42,6 +42,6 @@ def test_changed_topic_invalidates_the_cache() -> None:
     partitions = {index: attrs.evolve(each, leader_epoch=7) for index, each in topic.partitions.items()}
     changed = attrs.evolve(topic, partitions=partitions)
     topics = attrs.evolve(services.image.topics, by_name={"large": changed}, by_id={topic.topic_id: changed})
-    services.image = attrs.evolve(services.image, topics=topics)
+    services.metadata.image = attrs.evolve(services.image, topics=topics)
     assert {each.leader_epoch for each in before.partitions} == {0}
     assert {each.leader_epoch for each in described(node).partitions} == {7}

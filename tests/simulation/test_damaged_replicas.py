@@ -64,7 +64,7 @@ def test_damaged_replica_returns_last_when_a_kill_counts_as_unclean(damage: str)
     cluster.kill([1])
     DAMAGES[damage](cluster.machine(1).disk)
     cluster.start(2)
-    cluster.wait(lambda: cluster.components(2).services.has_assumed_roles)
+    cluster.wait(lambda: cluster.components(2).services.metadata.has_assumed_roles)
     cluster.start(1)
     assert_recovers(cluster)
 

@@ -20,8 +20,10 @@ class EndOffsetServices(Protocol):
     """The subset of `broker.services.Services` that the lookup of end offsets uses."""
 
     node_id: NodeId
-    image: MetadataImage
     replicas: ReplicaManager
+
+    @property
+    def image(self) -> MetadataImage: ...
 
 
 def fetch_end_offsets(

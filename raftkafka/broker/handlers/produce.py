@@ -64,7 +64,7 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
     unauthorized = [] if services.authorizer is None else remove_unauthorized_partitions(services, context, request)
     problem = _request_error(request, is_transactional=is_transactional)
     if problem is None:
-        entries, rejected = _resolve(services.image.topics, request, context.api_version)
+        entries, rejected = _resolve(services.metadata.image.topics, request, context.api_version)
     else:
         entries, rejected = [], [_error_result(partition, problem) for partition in request.partitions]
     if rejected:

@@ -23,11 +23,26 @@ from raftkafka.broker.quorum.controller_channel import ControllerChannel
 from raftkafka.metadata.brokers import BrokerRegistration
 from raftkafka.metadata.control_messages import AssignedReplica, AssignReplicas, AssignReplicasReply
 from raftkafka.metadata.image import MetadataImage
+from raftkafka.storage.directories.placement import LogPlacement
 from raftkafka.storage.log_manager import LogManager
 
 MAX_REPLICAS_PER_REQUEST = 2_000
 RETRY_MS = 50
 REQUEST_TIMEOUT_MS = 5_000
+
+
+def unreported_failures(placement: LogPlacement, broker: BrokerRegistration | None) -> tuple[DirectoryId, ...]:
+    """Returns the failed directories that the registration of this process still lists as online."""
+    if broker is None or not placement.several:
+        return ()
+    failed = [each.directory_id for each in placement.directories if each.offline_reason is not None]
+    return tuple(directory for directory in failed if directory in broker.directories)
+
+
+def own_registration(image: MetadataImage, node_id: NodeId, broker_epoch: int) -> BrokerRegistration | None:
+    """Returns the registration of the process with this broker epoch, or None if the metadata does not contain it yet."""
+    broker = image.brokers.get(node_id)
+    return broker if broker is not None and broker.broker_epoch == broker_epoch else None
 
 
 class DirectoryReports:
@@ -56,14 +71,6 @@ class DirectoryReports:
         self._failed_count = 0
         self._give_up_ms = NEVER_MS
         self._now_ms = 0
-
-    def unreported_failures(self) -> tuple[DirectoryId, ...]:
-        """Returns the failed directories that the metadata still lists as online."""
-        broker = self._registration()
-        if broker is None or not self._placement.several:
-            return ()
-        failed = [each.directory_id for each in self._placement.directories if each.offline_reason is not None]
-        return tuple(directory for directory in failed if directory in broker.directories)
 
     def metadata_changed(self, keys: Iterable[PartitionKey]) -> None:
         """Marks partitions whose directory assignment in the metadata may have changed, so that they are compared again."""
@@ -104,9 +111,10 @@ class DirectoryReports:
         return min(self._give_up_ms, self._retry_ms if waits else NEVER_MS)
 
     def _registration(self) -> BrokerRegistration | None:
-        """Returns the registration of this process, or None if the metadata does not contain it yet."""
-        broker = self._image().brokers.get(self._node_id)
-        return broker if broker is not None and broker.broker_epoch == self._lifecycle.broker_epoch else None
+        return own_registration(self._image(), self._node_id, self._lifecycle.broker_epoch)
+
+    def _has_unreported_failures(self) -> bool:
+        return bool(unreported_failures(self._placement, self._registration()))
 
     def _differences(self) -> tuple[AssignedReplica, ...]:
         image = self._image()
@@ -151,8 +159,8 @@ class DirectoryReports:
         failed_count = len([each for each in self._placement.directories if each.offline_reason is not None])
         if failed_count != self._failed_count:
             self._failed_count = failed_count
-            if self.unreported_failures():
+            if self._has_unreported_failures():
                 self._lifecycle.heartbeat_now(now_ms)
                 self._give_up_ms = min(self._give_up_ms, now_ms + self._failure_timeout_ms)
-        if self._give_up_ms != NEVER_MS and not self.unreported_failures():
+        if self._give_up_ms != NEVER_MS and not self._has_unreported_failures():
             self._give_up_ms = NEVER_MS

@@ -110,7 +110,7 @@ class BrokerLifecycle:
         session: ControllerSession,
         timeout: AdaptiveTimeout,
         lost: Callable[[], bool] = lambda: False,
-        unreported_failures: Callable[[], tuple[DirectoryId, ...]] = tuple,
+        unreported_failures: Callable[[int], tuple[DirectoryId, ...]] = lambda broker_epoch: (),
         log_reports: Callable[[], tuple[LogReport, ...]] = tuple,
         followed_epoch: Callable[[], int] = lambda: -1,
         traffic: Traffic | None = None,
@@ -335,7 +335,7 @@ class BrokerLifecycle:
             want_fence=self._wants_fence(timeout_ms),
             followed_epoch=self._followed_epoch(),
             want_shutdown=self.state is BrokerState.PENDING_CONTROLLED_SHUTDOWN,
-            offline_directories=self._unreported_failures(),
+            offline_directories=self._unreported_failures(self.broker_epoch),
             interval_ms=counted.interval_ms,
             traffic=counted.traffic,
             rest=counted.rest,
@@ -412,7 +412,7 @@ class BrokerLifecycle:
         self._traffic.acknowledged()
         if self._idle_delay_ms:
             self._next_action_ms = self._sent_ms + IDLE_HEARTBEAT_INTERVAL_MS + MISSED_ROUND_MS
-        if self._unreported_failures():
+        if self._unreported_failures(self.broker_epoch):
             self._next_action_ms = self._now_ms + REGISTRATION_RETRY_MS
         self._update_fenced(reply.is_fenced)
         if self.session.state is SessionState.LAPSED and self.session.is_lost(self._now_ms):

@@ -76,7 +76,7 @@ def _broker(components: Components, now_ms: int) -> Chunks:
     )
     prefix, age_ms = "server_broker_metadata_metrics_last_applied_record", age_of_metadata_ms(components, now_ms)
     yield from gauge(
-        f"{prefix}_offset", "Offset of the last metadata record that the broker has applied.", components.services.applied_offset
+        f"{prefix}_offset", "Offset of the last metadata record that the broker has applied.", components.services.metadata.applied_offset
     )
     yield from gauge(f"{prefix}_lag_ms", "Time in ms since the broker last heard from the active controller.", age_ms)
     wall_ms = now_ms + components.group_log.wall_offset_ms

@@ -128,12 +128,12 @@ class MetadataPublisher:
             self.serving = broker is not None and not broker.fenced
             if self.serving:
                 self._components.logs.verification.reported()
-        services = self._components.services
-        if self._publishing and not services.has_assumed_roles and self._has_applied_all:
-            services.has_assumed_roles = True
+        metadata = self._components.services.metadata
+        if self._publishing and not metadata.has_assumed_roles and self._has_applied_all:
+            metadata.has_assumed_roles = True
             moved = True
-        if services.applied_offset != services.image.offset and self._has_applied_all:
-            services.applied_offset = services.image.offset
+        if metadata.applied_offset != metadata.image.offset and self._has_applied_all:
+            metadata.applied_offset = metadata.image.offset
             self._check_directories(self._applied_late)
             self._applied_late = {}
             moved = True
@@ -176,7 +176,7 @@ class MetadataPublisher:
     def _publish(self, image: MetadataImage, delta: MetadataDelta | None, now_ms: int) -> None:
         """Makes `image` the current image. `delta` is None if the image comes from a snapshot, in which case anything may have changed."""
         before = self._components.services.image
-        self._components.services.image = image
+        self._components.services.metadata.image = image
         self._components.services.suspects.image_changed(image)
         if self._active and self._components.controller is not None:
             self._components.controller.committed(image, image.offset, now_ms)

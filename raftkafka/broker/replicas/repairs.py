@@ -98,9 +98,9 @@ class LogRepairs:
         logs, services = self._logs, self._services
         if logs.has_new_damage:
             logs.has_new_damage, self._seen_offset = False, None
-        if not logs.damaged or self._seen_offset == services.applied_offset:
+        if not logs.damaged or self._seen_offset == services.metadata.applied_offset:
             return False
-        self._seen_offset = services.applied_offset if services.has_assumed_roles else None
+        self._seen_offset = services.metadata.applied_offset if services.metadata.has_assumed_roles else None
         self._not_before_ms = {key: due_ms for key, due_ms in self._not_before_ms.items() if due_ms > now_ms}
         self._retry_ms = min(self._not_before_ms.values(), default=NEVER_MS)
         has_changed = False

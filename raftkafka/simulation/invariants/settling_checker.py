@@ -43,7 +43,7 @@ class SettlingChecker:
         image = services.image
         if image is self._checked.get(machine.name) or node.components.scheduler:
             return
-        if not services.has_assumed_roles or services.applied_offset != image.offset:
+        if not services.metadata.has_assumed_roles or services.metadata.applied_offset != image.offset:
             return
         self._checked[machine.name] = image
         if self._is_exempt(machine.name) or (machine.process is not None and machine.process.stopping):

@@ -206,14 +206,14 @@ def _elect_unclean(fault: ActiveFault, partition: PartitionView, follower: int, 
     """Crashes the leader, and starts and elects the follower. The nodes apply `rules` from the follower's start on."""
     from raftkafka.cluster import leadership
 
-    def is_elected() -> bool:
+    def try_to_elect() -> bool:
         with contextlib.suppress(ClusterError):
             fault.admin(lambda client: leadership.elect_unclean(client, partition.id))
         return holds_for_all(fault, [partition.id], lambda now: now.leader_id == follower)
 
     crash(fault, [follower, partition.leader_id])
     fault.hold(Conditions(down=frozenset([partition.leader_id]), rules=rules))
-    fault.wait_until(is_elected, what=f"the unclean election for {partition.id}")
+    fault.wait_until(try_to_elect, what=f"the unclean election for {partition.id}")
 
 
 def _end_offset(fault: ActiveFault, partition: PartitionView) -> int:

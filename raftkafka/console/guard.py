@@ -96,12 +96,12 @@ class _Exchange:
 
     async def receive(self) -> Message:
         message = await self._receive()
-        if await self._may_continue():
+        if await self._check_authentication():
             return message
         return {"type": "websocket.disconnect", "code": _POLICY_VIOLATION} if self._is_websocket else {"type": "http.disconnect"}
 
     async def send(self, message: Message) -> None:
-        if await self._may_continue():
+        if await self._check_authentication():
             await self._forward(message)
 
     async def reject(self, status: int, sentence: str) -> None:
@@ -114,7 +114,7 @@ class _Exchange:
         await self._forward({"type": "http.response.start", "status": status, "headers": headers})
         await self._forward({"type": "http.response.body", "body": json.dumps({"error": sentence}).encode()})
 
-    async def _may_continue(self) -> bool:
+    async def _check_authentication(self) -> bool:
         """Returns whether the exchange may continue. Ends the response if the client is no longer authenticated."""
         if not self._has_ended and not self._is_authenticated():
             self._has_ended = True

@@ -30,15 +30,15 @@ class Sampling:
         """Whether the node is so busy that only a sample is traced."""
         return self._mask != 0
 
-    def has(self, key: int) -> bool:
+    def choose(self, key: int) -> bool:
         """Returns whether to trace the request with this checksum. Call it once per request, because it counts the request."""
         if key & self._mask or self._chosen >= MAX_SAMPLED_REQUESTS:
             return False
         self._chosen += 1
         return True
 
-    def is_guaranteed(self, connection: int) -> bool:
-        """Returns whether to trace a request that `has` did not choose. Call it once per request, because it counts the request."""
+    def choose_as_guaranteed(self, connection: int) -> bool:
+        """Returns whether to trace a request that `choose` left out. Call it once per request, because it counts the request."""
         count = self._guaranteed.get(connection, 0)
         if not self.is_partial or count >= GUARANTEED_REQUESTS or (not count and len(self._guaranteed) >= GUARANTEED_CONNECTIONS):
             return False

@@ -477,7 +477,7 @@ class FrameStream:
         backlog, sink = self._backlog, self._sink
         if backlog is None:
             has_more = self._receive_shared(sink)
-        elif self._pool.limit_bytes is None or self._is_admitted(backlog):
+        elif self._pool.limit_bytes is None or self._try_to_admit(backlog):
             has_more = self._receive_backlog(backlog, sink)
         else:
             self._read_after(partial(self._wait_until_admitted, backlog))
@@ -511,7 +511,7 @@ class FrameStream:
         self._watch(self._events & WRITE)
         self._nursery.start_soon(wait_and_read)
 
-    def _is_admitted(self, backlog: _Backlog) -> bool:
+    def _try_to_admit(self, backlog: _Backlog) -> bool:
         """Tries to admit the first frame of the backlog. Returns whether the stream may read."""
         if backlog.claimed_bytes or self._whole_frame_waits(backlog) or self.frame_bytes == LENGTH_BYTES:
             return True
@@ -521,7 +521,7 @@ class FrameStream:
 
     async def _wait_until_admitted(self, backlog: _Backlog) -> None:
         """The wait does not count towards the peer's frame deadline."""
-        while not self.closed and not self._is_admitted(backlog):
+        while not self.closed and not self._try_to_admit(backlog):
             self.frame_since_ms = 0
             await self._pool.freed()
 

@@ -168,7 +168,7 @@ class TraceRecorder:
     # Helpers.
 
     def _is_sampled(self, connection: int, key: int) -> bool:
-        return self._sampling.has(key) or self._sampling.is_guaranteed(connection)
+        return self._sampling.choose(key) or self._sampling.choose_as_guaranteed(connection)
 
     def _peer(self, connection: Connection, frame: memoryview) -> str:
         """Returns the name of the peer: `n<id>` for a node, and the client id for a client."""

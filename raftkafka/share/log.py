@@ -12,7 +12,7 @@ from raftkafka.base.disk import Buffer
 from raftkafka.base.ids import PartitionKey
 from raftkafka.share.share_partition import LogBatch
 from raftkafka.storage.index import AbortedTransaction
-from raftkafka.storage.record_batch import BatchHeader, batches
+from raftkafka.storage.record_batch import batches
 
 
 @attrs.frozen(kw_only=True)
@@ -63,7 +63,10 @@ class ReadBatches:
         by_producer = _by_producer(aborted(headers[0][1].base_offset, headers[-1][1].next_offset)) if aborted and headers else {}
         for position, header in headers:
             pending = by_producer.get(header.producer_id)
-            is_aborted = pending is not None and header.is_transactional and _is_aborted(header, pending)
+            is_aborted = False
+            if pending is not None and header.is_transactional:
+                _drop_transactions_before(header.base_offset, pending)
+                is_aborted = bool(pending) and pending[0].first_offset <= header.base_offset
             self._positions.append(position)
             self.batches.append(LogBatch(header.base_offset, header.next_offset, header.is_control or is_aborted))
 
@@ -86,8 +89,7 @@ def _by_producer(aborted: Iterable[AbortedTransaction]) -> dict[int, deque[Abort
     return by_producer
 
 
-def _is_aborted(header: BatchHeader, pending: deque[AbortedTransaction]) -> bool:
-    """Whether the batch belongs to one of its producer's aborted transactions. Removes those that end before the batch."""
-    while pending and pending[0].last_offset < header.base_offset:
+def _drop_transactions_before(offset: int, pending: deque[AbortedTransaction]) -> None:
+    """Removes a producer's aborted transactions that end before an offset."""
+    while pending and pending[0].last_offset < offset:
         pending.popleft()
-    return bool(pending) and pending[0].first_offset <= header.base_offset

@@ -11,7 +11,7 @@ import sys
 import time
 from collections.abc import Sequence
 
-from confluent_kafka import AcknowledgeType, KafkaError, Message, ShareConsumer
+from confluent_kafka import AcknowledgeType, Message, ShareConsumer
 
 from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
 from raftkafka.tools.command_line.properties_file import parse_settings, read_properties, resolved
@@ -102,7 +102,8 @@ class _Run:
                 last_received = time.monotonic()
                 error = message.error()
                 if error is not None:
-                    if self._is_fatal(error):
+                    if error.fatal() and not error.retriable():
+                        log("ERROR", _TERMINATING, _TOOL, java_error(error))
                         return 0
                 elif self._wants_more and not self._print(consumer, message):
                     return 1
@@ -115,13 +116,6 @@ class _Run:
     @property
     def _wants_more(self) -> bool:
         return self._max_messages is None or self._count < self._max_messages
-
-    def _is_fatal(self, error: KafkaError) -> bool:
-        """Returns whether an error is fatal, and logs it if so."""
-        if error.retriable() or not error.fatal():
-            return False
-        log("ERROR", _TERMINATING, _TOOL, java_error(error))
-        return True
 
     def _print(self, consumer: ShareConsumer, message: Message) -> bool:
         """Prints and acknowledges a record. Returns False if the tool must stop."""

@@ -11,7 +11,7 @@ KEYS = [crc32(b"%d" % number) for number in range(MAX_SAMPLED_REQUESTS)]
 
 def chosen(sampling: Sampling, share: float) -> set[int]:
     """Returns the keys that are sampled in one interval, and ends the interval with this cost."""
-    found = {key for key in KEYS if sampling.has(key)}
+    found = {key for key in KEYS if sampling.choose(key)}
     sampling.end_interval(share)
     return found
 

@@ -169,7 +169,8 @@ class Aim:
         number = self._instance.number
         searched_commit_count = 0
 
-        def is_exposed(seen: Observations) -> bool:
+        def search_new_commits(seen: Observations) -> bool:
+            """Returns whether a commit has exposed an input."""
             nonlocal searched_commit_count
             commits = activity.of_instance(seen, number, activity.since(seen.commits, began_s))
             commit_count = sum(commit.is_accepted for commit in commits)
@@ -179,7 +180,7 @@ class Aim:
             exposures = flow.exposures(seen, since_s=began_s - self._timeout_s)
             return any(exposure.instance == number and exposure.acknowledged_s == math.inf for exposure in exposures)
 
-        return self._await(is_exposed, 2 * self._timeout_s)
+        return self._await(search_new_commits, 2 * self._timeout_s)
 
     def _await_after_backlog(self, moments: Moments, condition: Callable[[Observations], bool]) -> bool:
         """Waits for a step at the end of a batch, and keeps waiting while the instance is working off that batch."""
@@ -203,12 +204,13 @@ class Aim:
         """Waits for a condition, but no longer than the instance runs."""
         has_come = False
 
-        def is_over(seen: Observations) -> bool:
+        def look(seen: Observations) -> bool:
+            """Notes whether the condition has come, and returns whether the wait is over."""
             nonlocal has_come
             has_come = has_come or condition(seen)
             return has_come or self._instance.has_failed
 
-        await_condition(self._fault, self._watch, is_over, timeout_s, interval_s=interval_s)
+        await_condition(self._fault, self._watch, look, timeout_s, interval_s=interval_s)
         return has_come
 
     def _dropped(self) -> Mapping[str, object]:

@@ -73,7 +73,8 @@ class RecoveryWait:
                 slowest_activity=slowest.text,
             )
 
-        def is_over(seen: Observations) -> bool:
+        def look(seen: Observations) -> bool:
+            """Notes the slowest activity, and returns whether the wait is over."""
             nonlocal slowest, next_look_s
             if time.time() < next_look_s:
                 return False
@@ -88,7 +89,7 @@ class RecoveryWait:
             return has_resumed or self._obstacle(seen, since_s) is not None
 
         self._watch.wait_unblocked(
-            is_over, timeout_s=thresholds.RECOVERY_LIMIT_S + usual_s, doing=lambda: f"waiting for the application to {slowest.text}"
+            look, timeout_s=thresholds.RECOVERY_LIMIT_S + usual_s, doing=lambda: f"waiting for the application to {slowest.text}"
         )
         self._watch.course.overdue_recovery = None
         has_resumed = slowest.resumed_s < math.inf

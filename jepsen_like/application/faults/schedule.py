@@ -184,14 +184,14 @@ class FaultSchedule:
         index = len(self._nemesis.records)
         held = HeldFault(self._nemesis, self._start([attrs.evolve(step, duration_s=math.inf)], _PlanClock()), index=index)
 
-        def is_over() -> bool:
+        def try_to_end() -> bool:
             held.end()  # The fault may begin only now.
             return held.is_over
 
         self._watch.on_poll.append(self._show_progress)
         try:
             yield held
-            self._watch.wait(is_over, timeout_s=math.inf, doing=self.describe_active)
+            self._watch.wait(try_to_end, timeout_s=math.inf, doing=self.describe_active)
         finally:
             self._watch.on_poll.remove(self._show_progress)
         self._show_progress()

@@ -112,12 +112,12 @@ class TrialRunner:
         since_s = time.time()
         node_id = None
 
-        def has_follower(seen: Observations) -> bool:
+        def find_follower(seen: Observations) -> bool:
             nonlocal node_id
             node_id = serving_follower(seen, since_s)
             return node_id is not None
 
-        if not self._watch.wait_for(has_follower, timeout_s=FOLLOWER_FETCH_TIMEOUT_S, doing="waiting for a fetch from a follower"):
+        if not self._watch.wait_for(find_follower, timeout_s=FOLLOWER_FETCH_TIMEOUT_S, doing="waiting for a fetch from a follower"):
             self.untested.append(f"{trial.purpose.capitalize()}, because no consumer fetched from a follower at that time.")
             return []
         return [attrs.evolve(step, fault=attrs.evolve(step.fault, target=f"n{node_id}")) for step in steps]

@@ -316,14 +316,14 @@ class _Run:
                 Search(self._application, options, self.cluster, runner, watch=self._watch, flow=self._flow).run()
 
     def _heal(self, schedule: FaultSchedule) -> None:
-        def is_healthy() -> bool:
+        def poll_health() -> bool:
             self._watch.poll()  # notes when the application exits
             return self.cluster.is_healthy()
 
         self._watch.say("Ending all faults, and waiting until every replica is in sync.")
         try:
             schedule.heal()
-            if poll_until(is_healthy, timeout_s=HEALTHY_TIMEOUT_S, interval_s=0.1):
+            if poll_until(poll_health, timeout_s=HEALTHY_TIMEOUT_S, interval_s=0.1):
                 self._watch.course.healed_s = self._early_end.healthy_s if self._early_end else time.time()
             else:
                 self.ending.doubts.append(f"The cluster did not recover within {HEALTHY_TIMEOUT_S:.0f} s of the last fault.")

@@ -65,6 +65,9 @@ class IdleMode:
         """Tells the components when the node becomes idle or stops being idle. Returns whether that happened."""
         if not self._is_enabled:
             return False
+        end_offset = self._state.log.end_offset
+        if end_offset != self._end_offset:
+            self._end_offset, self._changed_ms = end_offset, now_ms
         is_quiet = self._is_quiet(now_ms)
         if is_quiet is not self._state.is_quiet:
             self._raft.set_quiet(is_quiet)
@@ -78,9 +81,6 @@ class IdleMode:
         return True
 
     def _is_quiet(self, now_ms: int) -> bool:
-        end_offset = self._state.log.end_offset
-        if end_offset != self._end_offset:
-            self._end_offset, self._changed_ms = end_offset, now_ms
         return (
             not self._traffic.busy
             and now_ms - QUIET_AFTER_MS >= max(self._changed_ms, self._traffic.last_busy_ms)

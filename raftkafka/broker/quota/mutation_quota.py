@@ -68,24 +68,24 @@ class MutationQuota:
         bucket, limit = self._bucket(quota.shared_by, quota.limit, now_ms), quota.limit
         is_strict = version >= FIRST_STRICT_VERSION[type(request)]
 
-        def accepts(cost: int) -> bool:
+        def try_to_pay(cost: int) -> bool:
             if cost and is_strict and bucket.wait_ms(limit, now_ms):
                 return False
             bucket.take(cost, limit, now_ms)
             return True
 
-        admitted, rejected = self._split(request, image, accepts)
+        admitted, rejected = self._split(request, image, try_to_pay)
         is_throttled = rejected or not is_strict
         return Admitted(admitted, rejected, bucket.wait_ms(limit, now_ms) if is_throttled else 0)
 
-    def _split(self, request: Any, image: MetadataImage, accepts: Callable[[int], bool]) -> Split:
+    def _split(self, request: Any, image: MetadataImage, try_to_pay: Callable[[int], bool]) -> Split:
         match request:
             case CreateTopicsRequest():
-                return _split_creation(request, lambda topic: accepts(self._cost_of_creation(topic, image)))
+                return _split_creation(request, lambda topic: try_to_pay(self._cost_of_creation(topic, image)))
             case CreatePartitionsRequest():
-                return _split_growth(request, lambda topic: accepts(_cost_of_growth(topic, image)))
+                return _split_growth(request, lambda topic: try_to_pay(_cost_of_growth(topic, image)))
             case DeleteTopicsRequest():
-                return _split_deletion(request, lambda state: accepts(_cost_of_deletion(state, image)))
+                return _split_deletion(request, lambda state: try_to_pay(_cost_of_deletion(state, image)))
             case _:
                 raise AssertionError("the request does not change topics")
 

@@ -69,7 +69,7 @@ class GroupRequestThrottle:
         self._waiting: deque[tuple[int, Connection, Begin]] = deque()
         self._since_ms = self._count = 0
 
-    def has_to_wait(self, api_key: int, now_ms: int) -> bool:
+    def count_request(self, api_key: int, now_ms: int) -> bool:
         """Counts a new request, and returns whether it must wait because it is part of a burst or its modules are not imported yet."""
         if api_key in self._unloaded:
             return True

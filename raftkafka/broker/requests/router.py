@@ -135,7 +135,7 @@ class Router:
         if header.client_id is not None and header.client_id.startswith(PEER_CLIENT_PREFIX):
             self._note_peer_link(context.connection, header.client_id)
         waits_for_earlier = must_wait(context.connection)
-        is_throttled = self._group_throttle.has_to_wait(header.api_key, context.now_ms)
+        is_throttled = self._group_throttle.count_request(header.api_key, context.now_ms)
         if waits_for_earlier or is_throttled:
             frame = memoryview(bytes(frame))  # The runtime reuses the buffer, and the request may refer into it.
         request = read_request_body(header, frame, offset)

@@ -69,7 +69,7 @@ class Wire:
         """Sends a request to a leader until the `error_code` of its result is not retriable. Returns the last result, or None."""
         result = None
 
-        def is_final() -> bool:
+        def try_once() -> bool:
             nonlocal result
             response = self.send_to_leader(topic, api_key, request, version=version)
             result = None if response is None else result_of(response)
@@ -78,7 +78,7 @@ class Wire:
             self.find_leader(topic)
             return False
 
-        wait_until(self.runtime, is_final)
+        wait_until(self.runtime, try_once)
         return result
 
     def metadata(self, node_id: int) -> MetadataResponse | None:

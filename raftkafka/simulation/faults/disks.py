@@ -50,7 +50,7 @@ def slow_fsync(world: World, fault: Fault) -> Undo:
 @ACTIONS.register("fail-sync")
 def fail_sync(world: World, fault: Fault) -> Undo:
     """Makes every fsync fail. The page cache is undefined after a failed fsync, so the fault ends with a reboot."""
-    if _must_skip(world, fault):
+    if _skip_if_last_replica(world, fault):
         return skipped
     machine = world.machines[fault.node]
     machine.failing_disk_faults += 1
@@ -113,7 +113,7 @@ def fail_directory(world: World, fault: Fault) -> Undo:
 
     def undo() -> None:
         has_space = machine.disk.capacity_bytes is None  # a new directory cannot be formatted on a full disk
-        is_replaced = fault.amount % REPLACE_ONE_IN == 0 and has_space and not _must_skip(world, fault)
+        is_replaced = fault.amount % REPLACE_ONE_IN == 0 and has_space and not _skip_if_last_replica(world, fault)
         machine.kill()
         machine.disk.failing = tuple(each for each in machine.disk.failing if each != name)
         if is_replaced:
@@ -132,7 +132,7 @@ def wipe(world: World, fault: Fault) -> Undo:
 
     The metadata log, the vote and meta.properties are kept. A voter that has lost its vote must not return with the same identity.
     """
-    if _must_skip(world, fault):
+    if _skip_if_last_replica(world, fault):
         return skipped
     machine = world.machines[fault.node]
     machine.kill()
@@ -149,7 +149,7 @@ def lose_disk(world: World, fault: Fault) -> Undo:
 
     The fault is skipped if another voter has already lost its disk, because those two may be the only voters with a committed entry.
     """
-    if _must_skip(world, fault):
+    if _skip_if_last_replica(world, fault):
         return skipped
     if world.is_changing_voters or not can_lose_disk(world, fault.node):
         world.trace.line(fault.node, phrase("events.skips-needed-voter", kind=fault.kind))
@@ -163,7 +163,7 @@ def lose_disk(world: World, fault: Fault) -> Undo:
 @ACTIONS.register("flip-bit")
 def flip_bit(world: World, fault: Fault) -> Undo:
     """Kills the process and flips a bit in the unsynced part of a log. `amount` seeds the choice of log and position."""
-    if _must_skip(world, fault):
+    if _skip_if_last_replica(world, fault):
         return skipped
     machine = world.machines[fault.node]
     machine.kill()
@@ -204,7 +204,8 @@ def _scanned_range(disk: SimDisk, path: str) -> tuple[int, int]:
     return max(start, landmark.position if base_offset == landmark.base_offset else end), end
 
 
-def _must_skip(world: World, fault: Fault) -> bool:
+def _skip_if_last_replica(world: World, fault: Fault) -> bool:
+    """Notes in the trace that a fault is skipped if the node must not lose records. Returns whether it is skipped."""
     if can_lose_records(world, fault.node):
         return False
     world.trace.line(fault.node, phrase("events.skips-last-replica", kind=fault.kind))

@@ -36,7 +36,7 @@ def _leader_return(world: World, node: str) -> EventTest:
     led_logs = _logs_led_by(world, node)
     lost_logs: set[str] = set()
 
-    def has_happened(machine: str, event: ObservedEvent) -> bool:
+    def observe(machine: str, event: ObservedEvent) -> bool:
         log = _log_taken_over(event)
         if log is None or log not in led_logs:
             return False
@@ -44,7 +44,7 @@ def _leader_return(world: World, node: str) -> EventTest:
             lost_logs.add(log)
         return machine == node and log in lost_logs
 
-    return has_happened
+    return observe
 
 
 def _controller_change(world: World, node: str) -> EventTest:

@@ -140,12 +140,12 @@ class Clients:
         client = self._world.add_client()
         while past.archive_partitions and not await self._create_topic(client, ARCHIVE, partitions=past.archive_partitions):
             await client.retry_pause()
-        while past.offsets_kb and not await CoordinatorLink(client, GROUP).exists():
+        while past.offsets_kb and not await CoordinatorLink(client, GROUP).try_to_find():
             await client.retry_pause()
-        while past.transactional_ids and not await CoordinatorLink(client, "idle", key_type=TRANSACTION).exists():
+        while past.transactional_ids and not await CoordinatorLink(client, "idle", key_type=TRANSACTION).try_to_find():
             await client.retry_pause()
         share_key = str(ShareKey("unused", PartitionKey(UNUSED_TOPIC_ID, 0)))
-        while past.share_partitions and not await CoordinatorLink(client, share_key, key_type=SHARE).exists():
+        while past.share_partitions and not await CoordinatorLink(client, share_key, key_type=SHARE).try_to_find():
             await client.retry_pause()
 
     def start(self) -> None:

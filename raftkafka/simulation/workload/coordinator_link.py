@@ -27,7 +27,7 @@ class CoordinatorLink:
         """Discards the cached address, after the broker failed to respond or turned out not to be the coordinator."""
         self._address = None
 
-    async def exists(self) -> bool:
+    async def try_to_find(self) -> bool:
         """Returns whether a coordinator is available. The first lookup may trigger the creation of its internal topic."""
         try:
             await self._find()

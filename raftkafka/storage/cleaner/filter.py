@@ -76,8 +76,12 @@ def gather_keys(batch: bytes, header: BatchHeader, keys: OffsetMap, transactions
     """Adds the keys of a batch to the offset map, unless its transaction was aborted."""
     yield StepCost(BATCH_COST_US + len(batch) // BYTES_PER_COST_US, len(batch))
     if header.attributes & CONTROL_FLAG:
-        transactions.is_dispensable(header, marker_in(batch, header))
-    elif not transactions.is_aborted(header) and (plain := readable_records(batch, header)) is not None:
+        transactions.add_control_batch(header, marker_in(batch, header))
+        has_keys = False
+    else:
+        is_aborted = transactions.add_data_batch(header)
+        has_keys = not is_aborted
+    if has_keys and (plain := readable_records(batch, header)) is not None:
         yield StepCost(len(plain) // BYTES_PER_COST_US)
         for count, record in enumerate(keyed_records(plain, header), 1):
             if record.key is not None:
@@ -117,8 +121,8 @@ class BatchFilter:
         """Returns the cleaned batch: the same object if it is unchanged, a rewritten batch, or empty bytes if it is removed."""
         yield StepCost(BATCH_COST_US + len(batch) // BYTES_PER_COST_US, len(batch))
         if header.attributes & CONTROL_FLAG:
-            left = self._clean_marker(batch, header, dispensable=transactions.is_dispensable(header, marker_in(batch, header)))
-        elif transactions.is_aborted(header) and header.base_offset < self._end_offset:
+            left = self._clean_marker(batch, header, dispensable=transactions.add_control_batch(header, marker_in(batch, header)))
+        elif transactions.add_data_batch(header) and header.base_offset < self._end_offset:  # The batch was aborted.
             left = b""
         elif header.base_offset >= self._end_offset:
             left = batch

@@ -33,7 +33,7 @@ class CleanedTransactions:
         """Whether the scan has seen data of a transaction but not yet its marker."""
         return bool(self._with_data)
 
-    def is_aborted(self, header: BatchHeader) -> bool:
+    def add_data_batch(self, header: BatchHeader) -> bool:
         """Records a data batch, and returns whether it belongs to an aborted transaction."""
         if not header.is_transactional:
             return False
@@ -41,7 +41,7 @@ class CleanedTransactions:
         self._with_data[header.producer_id] = None
         return header.producer_id in self._aborted
 
-    def is_dispensable(self, header: BatchHeader, marker: EndTransactionMarker | None) -> bool:
+    def add_control_batch(self, header: BatchHeader, marker: EndTransactionMarker | None) -> bool:
         """Records a control batch, and returns whether its transaction has no data left.
 
         `marker` is None if the batch is empty or is not a transaction marker.

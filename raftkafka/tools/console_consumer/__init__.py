@@ -127,13 +127,13 @@ class _Run:
                 if error is None:
                     rest = self._consumer.consume(limit - 1, 0) if limit > 1 else []
                     return [first, *records_of(self._consumer, rest)]
-                if not retry_offset_fetch(self._consumer, error) and not self._can_continue(error):
+                if not retry_offset_fetch(self._consumer, error) and not self._handle_error(error):
                     return None
             if deadline is not None and time.monotonic() >= deadline:
                 self._log_fatal_error("org.apache.kafka.common.errors.TimeoutException")
                 return None
 
-    def _can_continue(self, error: KafkaError) -> bool:
+    def _handle_error(self, error: KafkaError) -> bool:
         """Logs an error once, and returns False if it is fatal."""
         if error.code() not in _TRANSIENT_ERRORS and not error.retriable():
             self._log_fatal_error(java_error(error))

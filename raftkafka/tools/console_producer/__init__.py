@@ -53,7 +53,7 @@ def _send(producer: Producer, command: CommandLine, records: Iterable[LineRecord
     known = False
     for record in records:
         if not known:
-            known = _has_partitions(producer, command)
+            known = _wait_for_partitions(producer, command)
             if not known:
                 _log_failure(command.topic, record.key, record.value, _not_present(command))
                 continue
@@ -71,7 +71,7 @@ def _send_one_by_one(producer: Producer, command: CommandLine, records: Iterable
 
     known = False
     for record in records:
-        known = known or _has_partitions(producer, command)
+        known = known or _wait_for_partitions(producer, command)
         if not known:
             raise ToolError(_not_present(command))
         producer.produce(command.topic, key=record.key, value=record.value, headers=record.headers, on_delivery=on_delivery)
@@ -97,7 +97,7 @@ def _on_delivery(error: KafkaError | None, message: Message) -> None:
         _log_failure(message.topic() or "", message.key(), message.value(), java_error(error))
 
 
-def _has_partitions(producer: Producer, command: CommandLine) -> bool:
+def _wait_for_partitions(producer: Producer, command: CommandLine) -> bool:
     """Waits up to `max.block.ms` for the topic's metadata. The brokers create an unknown topic if auto-creation is enabled."""
     deadline = time.monotonic() + int(command.settings["max.block.ms"]) / 1000
     pause_s = _FIRST_BACKOFF_S

@@ -26,10 +26,11 @@ async def describe(cluster: ClusterClient, options: Options) -> None:
     verbose = options.has("verbose")
     for group in groups:
         if options.has("members"):
-            if _has_members(group):
+            _warn_if_empty(group)
+            if group.group_state != EMPTY:
                 _print_members(group, verbose=verbose)
         elif options.has("state"):
-            _has_members(group)
+            _warn_if_empty(group)
             coordinator = await cluster.coordinator_id(group.group_id)
             broker = next(each for each in await cluster.brokers() if each.node_id == coordinator)
             _print_state(group, f"{broker.host}:{broker.port}  ({coordinator})", verbose=verbose)
@@ -46,12 +47,10 @@ async def group_offsets(cluster: ClusterClient, group_id: str) -> DescribeShareG
     return found
 
 
-def _has_members(group: DescribedGroup) -> bool:
-    """Returns whether the group has members, and prints a warning if it has none."""
+def _warn_if_empty(group: DescribedGroup) -> None:
     if group.group_state == EMPTY:
         sys.stdout.flush()
         print(f"\nShare group '{group.group_id}' has no active members.", file=sys.stderr)
-    return group.group_state != EMPTY
 
 
 def _print_offsets(group_id: str, found: DescribeShareGroupOffsetsResponseGroup, *, verbose: bool) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import statistics
 from collections.abc import Callable, Sequence
 from typing import TypeVar
 
@@ -163,8 +162,10 @@ def _add_throughput(table: Table, state: str, cluster: Nodes, samples: Sequence[
 
 
 def _add_latency(table: Table, title: str, cluster: Nodes, samples: Sequence[Sample]) -> None:
+    sustained_count = sum(each.is_sustained for each in samples)
+    is_overloaded = sustained_count < len(samples) / 2
     for name, values in (("p50", [each.p50_ms for each in samples]), ("p99", [each.p99_ms for each in samples])):
         for value in values:
             table.add(f"{title}, {name}", "ms", cluster.name, value)
-        if statistics.mean(each.is_sustained for each in samples) < 0.5:
+        if is_overloaded:
             table.row(f"{title}, {name}").overloaded.add(cluster.name)

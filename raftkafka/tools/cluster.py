@@ -85,9 +85,12 @@ async def _list_endpoints(cluster: ClusterClient, endpoint_type: int, include_fe
     rows = [
         (each.broker_id, each.host, each.port, _rack(each.rack), "fenced" if each.is_fenced else "unfenced", kind) for each in endpoints
     ]
-    widths = (10, widest(row[1] for row in rows), 10, widest((row[3] for row in rows), 10), 10, 15)
+    host_width = widest(each.host for each in endpoints)
+    rack_width = widest((_rack(each.rack) for each in endpoints), 10)
+    widths = (10, host_width, 10, rack_width, 10, 15)
     header = ("ID", "HOST", "PORT", "RACK", "STATE", "ENDPOINT_TYPE")
-    print(*padded([header, *rows], widths, without=(4,) if is_controller else ()), sep="\n")
+    omitted_columns = (header.index("STATE"),) if is_controller else ()
+    print(*padded([header, *rows], widths, without=omitted_columns), sep="\n")
 
 
 async def _unregister(cluster: ClusterClient, broker_id: int) -> None:

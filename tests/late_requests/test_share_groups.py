@@ -158,11 +158,14 @@ def test_broker_sends_the_epochs_and_a_former_group_coordinator_sends_no_deletio
         coordinator.node.node.mark_dirty()
         coordinator.node.tick()
 
-    coordinator.elect(SHARE_STATE_TOPIC, 2)
-    delete()
-    coordinator.elect(OFFSETS_TOPIC, 2)
+    coordinator.elect(SHARE_STATE_TOPIC, 2)  # Broker 2 becomes the share coordinator in epoch 1, so a deletion leaves this node.
     delete()
     assert sent == [ShareStateRequest(share_coordinator_epoch=1, group_coordinator_epoch=0)]
+
+    sent.clear()
+    coordinator.elect(OFFSETS_TOPIC, 2)  # This node is no longer the group coordinator.
+    delete()
+    assert sent == []
 
 
 @covers(ApiKey.LIST_OFFSETS)

@@ -14,14 +14,20 @@ from jepsen_like.application.thresholds import UNEXPECTED_SHARE
 
 
 def late_outputs(traces: Traces) -> list[str]:
-    """Returns the outputs that the sample did not reach, but that many ids reached in addition to the required ones."""
+    """Returns the outputs that the sample did not reach, but that many ids reached in addition to the required ones.
+
+    The expectation takes an output that the sample did not reach for an alternative, such as a dead-letter topic. An id should reach an
+    alternative only instead of the required outputs, so many ids that reach both show that the output is no alternative.
+    """
     expectation = traces.pipeline.expectation
     counts: Counter[str] = Counter()
     for appearances in traces.appearances.values():
         reached = {appearance.output for appearance in appearances}
-        if not reached.isdisjoint(expectation.required):
+        has_reached_a_required_output = not reached.isdisjoint(expectation.required)
+        if has_reached_a_required_output:
             counts.update(reached.intersection(expectation.alternatives))
-    return [name for name, count in counts.items() if count > max(1, UNEXPECTED_SHARE * len(traces.appearances))]
+    tolerated_count = max(1, UNEXPECTED_SHARE * len(traces.appearances))
+    return [name for name, count in counts.items() if count > tolerated_count]
 
 
 def sample_doubts(seen: Observations, traces: Traces) -> Iterator[str]:

@@ -24,6 +24,7 @@ from raftkafka.storage.record_batch import read_varint
 MIN_COLUMN_RECORDS = 16
 """The fewest remaining records for which a column check is worthwhile."""
 MAX_LENGTH_BYTES = 5
+ATTRIBUTES_BYTES = 1
 MAX_TIME_BYTES = 10
 HUGE = 1 << 62
 MAX_STRIDE = 512
@@ -85,9 +86,10 @@ def time_deltas(plain: bytes, count: int) -> Iterator[int]:
     """Yields the timestamp deltas of records that have already been validated."""
     position = 0
     for _ in range(count):
-        length, position = _read(plain, position)
-        yield read_varint(plain, position + 1)[0]
-        position += length >> 1
+        zigzag_length, position = _read(plain, position)
+        timestamp_delta, _ = read_varint(plain, position + ATTRIBUTES_BYTES)
+        yield timestamp_delta
+        position += zigzag_length >> 1
 
 
 def _walk_each(plain: bytes, position: int, done: int, count: int, seen: WalkedRecords) -> tuple[int, int]:

@@ -25,7 +25,7 @@ def consumer_stalls(seen: Observations, leaderships: Mapping[Partition, Sequence
                 served_s=_served_s(change, own_leaderships, positions, deliveries[client, partition]),
                 attempts=[position for position in positions if position.at_s >= change.new.at_s],
             )
-            if departures.explains(wait, last_fetch_s=positions[-1].at_s):
+            if departures.explains(wait, own_last_fetch_s=positions[-1].at_s):
                 continue
             stall = stall_of(seen, wait, own_leaderships)
             if stall is not None:
@@ -68,9 +68,9 @@ class _Departures:
         self._end_s = seen.end_s
         self._leaves = [event for event in seen.member_events if event.action is MemberAction.LEAVE]
         self._last_request_s = {request.client: request.at_s for request in seen.requests}
-        self._last_fetch_s = {position.partition: position.at_s for position in seen.positions}
+        self._last_fetch_of_any_client_s = {position.partition: position.at_s for position in seen.positions}
 
-    def explains(self, wait: Wait, *, last_fetch_s: float) -> bool:
+    def explains(self, wait: Wait, *, own_last_fetch_s: float) -> bool:
         """Whether the consumer left its group while it waited, or was never served because it had finished or been replaced."""
         if self._has_left_its_group(wait):
             return True
@@ -78,7 +78,7 @@ class _Departures:
             return False
         new = wait.change.new
         has_finished = self._last_request_s.get(wait.client, 0) < new.at_s + thresholds.SLOW_NOTICE_S
-        was_replaced = last_fetch_s < new.at_s < self._last_fetch_s[new.partition]
+        was_replaced = own_last_fetch_s < new.at_s < self._last_fetch_of_any_client_s[new.partition]
         return has_finished or was_replaced
 
     def _has_left_its_group(self, wait: Wait) -> bool:

@@ -83,6 +83,7 @@ def assign_cooperative(subscriptions: Mapping[str, bytes], partition_counts: Map
         elif len(assigned[member]) == share and spare > 0:
             assigned[member].append(topic_partition)
             spare -= 1
+        # Otherwise no member gets the partition in this generation, because its owner must revoke it first.
     for topic_partition in free:
         member = min(members, key=lambda candidate: len(assigned[candidate]))
         assigned[member].append(topic_partition)

@@ -62,7 +62,9 @@ def outages_svg(history: History, outages: Sequence[Outage]) -> str:
     frame = _frame(history, lambda row: svg.TOP + ROW_HEIGHT * (row + 0.5), height=ROW_HEIGHT * max(1, len(subjects)))
     parts = [frame.y_axis(enumerate(subjects), "")]
     for outage in outages:
-        left, right, middle = frame.x(outage.begin_s), frame.x(outage.end_s), frame.y(subjects.index(outage.subject))
+        left = frame.x(outage.begin_s)
+        right = frame.x(outage.end_s)
+        middle = frame.y(subjects.index(outage.subject))
         parts.append(svg.rectangle(left, middle - 5, max(1.5, right - left), 10, fill=svg.VERMILION, title=str(outage)))
     return _over_time(history, frame, "Outages", parts, [Legend(colour=svg.VERMILION, word="outage")])
 

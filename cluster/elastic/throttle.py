@@ -25,10 +25,15 @@ from raftkafka.cluster.layout import FORMAT_VERSION, THROTTLES_FILE, ClusterErro
 from raftkafka.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from raftkafka.protocol.messages.incremental_alter_configs import AlterableConfig, AlterConfigsResource, IncrementalAlterConfigsRequest
 
-_LEADER_RATE, _FOLLOWER_RATE = "leader.replication.throttled.rate", "follower.replication.throttled.rate"
-_LEADERS, _FOLLOWERS = "leader.replication.throttled.replicas", "follower.replication.throttled.replicas"
+_LEADER_RATE = "leader.replication.throttled.rate"
+_FOLLOWER_RATE = "follower.replication.throttled.rate"
+_LEADERS = "leader.replication.throttled.replicas"
+_FOLLOWERS = "follower.replication.throttled.replicas"
 _TOPIC, _BROKER = 2, 4
-_SET, _DELETE, _APPEND, _SUBTRACT = 0, 1, 2, 3
+_SET = 0
+_DELETE = 1
+_APPEND = 2
+_SUBTRACT = 3
 _DYNAMIC_TOPIC, _DYNAMIC_BROKER = 1, 2
 """The config sources DYNAMIC_TOPIC_CONFIG and DYNAMIC_BROKER_CONFIG."""
 _KNOWN_WITHIN_S = 5.0

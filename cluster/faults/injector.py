@@ -275,7 +275,8 @@ class Injector:
         """Puts the combined conditions into force. A node starts last, so that it finds its fault file up to date."""
         # A lasting effect that `cluster heal` has removed must not come back.
         lasting = [fault.lasting for fault in self._unfinished if fault.entry is None or fault.entry.path.exists()]
-        before, after = self.conditions, combined([self._lasting, *lasting, *(fault.conditions for fault in self._faults)])
+        before = self.conditions
+        after = combined([self._lasting, *lasting, *(fault.conditions for fault in self._faults)])
         after = attrs.evolve(after, paused=after.paused - after.down)
         self.nodes.signal(sorted(before.paused - after.paused - after.down), signal.SIGCONT)  # A node that is killed must not run first.
         self.nodes.signal(sorted(after.paused - before.paused), signal.SIGSTOP)

@@ -21,7 +21,9 @@ from raftkafka.cluster.network.ports import has_address
 
 LISTENER = "ADVERTISED"
 ALL_INTERFACES = ("0.0.0.0", "::")
-_LISTENERS, _ADVERTISED, _PROTOCOLS = "listeners", "advertised.listeners", "listener.security.protocol.map"
+_LISTENERS = "listeners"
+_ADVERTISED = "advertised.listeners"
+_PROTOCOLS = "listener.security.protocol.map"
 
 
 def checked_host(host: str) -> str:

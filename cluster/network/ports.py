@@ -129,7 +129,8 @@ def may_choose(port: int) -> bool:
     The port of a stopped node is free, but its cluster needs it again. Parallel tests therefore share out the ports by their hundreds
     digit, which a broker port has in common with the ports that are derived from it.
     """
-    worker, count = os.environ.get("PYTEST_XDIST_WORKER", "").removeprefix("gw"), os.environ.get("PYTEST_XDIST_WORKER_COUNT", "")
+    worker = os.environ.get("PYTEST_XDIST_WORKER", "").removeprefix("gw")
+    count = os.environ.get("PYTEST_XDIST_WORKER_COUNT", "")
     if not (worker.isdecimal() and count.isdecimal()):
         return True
     shares = max(1, min(int(count), MAX_SHARES))

@@ -35,7 +35,10 @@ if TYPE_CHECKING:
     from raftkafka.client.security import ClientSecurity
 
 FOLDER = "security"
-AUTHORITY, TRUSTED, ADMIN, USER = "authority.pem", "ca.pem", "admin.properties", "client.properties"
+AUTHORITY = "authority.pem"
+TRUSTED = "ca.pem"
+ADMIN = "admin.properties"
+USER = "client.properties"
 NODE_FILE = "node.pem"
 MIGRATION_FILE = "open-too.json"
 """Exists while a cluster migrates to TLS and still has plaintext listeners. It holds the ports of the secured listeners."""

@@ -317,12 +317,17 @@ def _raft(base: _Base) -> RaftDriver:
 
 def raft_config(config: BrokerSettings) -> RaftConfig:
     """Translates the `controller.quorum.*` timeouts for Raft, which knows nothing about Kafka's configs."""
-    election_ms, fetch_ms = config.controller_quorum_election_timeout_ms, config.controller_quorum_fetch_timeout_ms
+    election_ms = config.controller_quorum_election_timeout_ms
+    fetch_ms = config.controller_quorum_fetch_timeout_ms
     if config.like_kafka:  # In KRaft, a follower waits for the fetch timeout, and a leader resigns after 1.5 times that time.
-        min_ms, max_ms, silence_ms = fetch_ms, fetch_ms + election_ms // 2, fetch_ms * 3 // 2
+        min_ms = fetch_ms
+        max_ms = fetch_ms + election_ms // 2
+        silence_ms = fetch_ms * 3 // 2
     else:
         is_given = "controller.quorum.fetch.timeout.ms" in config.static
-        min_ms, max_ms, silence_ms = election_ms, 2 * election_ms, fetch_ms if is_given else 2 * election_ms
+        min_ms = election_ms
+        max_ms = 2 * election_ms
+        silence_ms = fetch_ms if is_given else 2 * election_ms
     return RaftConfig(
         election_timeout_min_ms=min_ms,
         election_timeout_max_ms=max_ms,

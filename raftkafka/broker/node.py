@@ -165,12 +165,10 @@ class BrokerNode:
     def _list_components(self) -> list[Component]:
         """Returns an entry for every component, in the order in which their timers run."""
         components = self._components
-        controller, host, lifecycle, directories = (
-            components.controller,
-            components.controller_host,
-            components.lifecycle,
-            components.directories,
-        )
+        controller = components.controller
+        host = components.controller_host
+        lifecycle = components.lifecycle
+        directories = components.directories
 
         def with_instant(process_pending: Callable[[Instant], bool]) -> Callable[[int], bool]:
             return lambda now_ms: process_pending(Instant(now_ms, now_ms + self._wall_offset_ms))

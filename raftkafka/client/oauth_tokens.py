@@ -138,7 +138,8 @@ def _client_credentials_grant(url: str, keys: Mapping[str, str], options: Mappin
             except FetchError as error:
                 cause, reason, is_final = error.__cause__, str(error), False
                 if isinstance(cause, urllib.error.HTTPError):
-                    reason, is_final = f"HTTP status {cause.code}{_oauth_error(cause)}", cause.code < 500 and cause.code not in (408, 429)
+                    reason = f"HTTP status {cause.code}{_oauth_error(cause)}"
+                    is_final = cause.code < 500 and cause.code not in (408, 429)
                 if is_final or not pause_s or time.monotonic() + pause_s > deadline:
                     raise TokenError(f"{URL_KEY}: no token from {url.partition('?')[0]}: {reason}.") from None
             time.sleep(pause_s)

@@ -40,8 +40,15 @@ class DynamicMode(enum.Enum):
     CLUSTER_WIDE = "cluster-wide"
 
 
-BOOLEAN, STRING, LIST, CLASS, PASSWORD = ConfigType.BOOLEAN, ConfigType.STRING, ConfigType.LIST, ConfigType.CLASS, ConfigType.PASSWORD
-SHORT, INT, LONG, DOUBLE = ConfigType.SHORT, ConfigType.INT, ConfigType.LONG, ConfigType.DOUBLE
+BOOLEAN = ConfigType.BOOLEAN
+STRING = ConfigType.STRING
+LIST = ConfigType.LIST
+CLASS = ConfigType.CLASS
+PASSWORD = ConfigType.PASSWORD
+SHORT = ConfigType.SHORT
+INT = ConfigType.INT
+LONG = ConfigType.LONG
+DOUBLE = ConfigType.DOUBLE
 PER_BROKER, CLUSTER_WIDE = DynamicMode.PER_BROKER, DynamicMode.CLUSTER_WIDE
 
 

@@ -47,7 +47,8 @@ class Console:
         self.open_pages = OpenPages()
         self.watcher = Watcher(target, self._on_snapshot)
         self.event_log = EventLog(lambda entries: self.live_state.put("story", entries))
-        volumes, latencies = TopicStats(target, self.live_state, lambda: self.watcher.partitions), LatencyPoller(target, self.live_state)
+        volumes = TopicStats(target, self.live_state, lambda: self.watcher.partitions)
+        latencies = LatencyPoller(target, self.live_state)
         self.lag = LagPoller(target, self.live_state)
         self.background_tasks: list[Callable[[], Awaitable[None]]] = [self._follow, volumes.run, latencies.run, self.lag.run]
         """The background tasks that run while a page is open. Modules add their tasks before `run` is called."""

@@ -211,7 +211,8 @@ class _Change:
         isr, elr = _unless_equal(self.isr, old.isr), _unless_equal(self.elr, old.elr)
         last_known_elr = _unless_equal(self.last_known_elr, old.last_known_elr)
         replicas = _unless_equal(self.replicas, old.replicas)
-        removing, adding = _unless_equal(self.removing, old.removing_replicas), _unless_equal(self.adding, old.adding_replicas)
+        removing = _unless_equal(self.removing, old.removing_replicas)
+        adding = _unless_equal(self.adding, old.adding_replicas)
         sets = (isr, elr, last_known_elr, replicas, removing, adding)
         if not changes_leader and not changes_state and sets == (None,) * len(sets):
             return None

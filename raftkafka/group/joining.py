@@ -246,6 +246,7 @@ def _write_replacement(
         member.complete_join(join_error(UNKNOWN_MEMBER_ID, client_error(error)))
         restored = group.replace_static_member(member.member_id, old.member_id)
         restored.protocols = old.protocols
-        restored.session_timeout_ms, restored.rebalance_timeout_ms = old.session_timeout_ms, old.rebalance_timeout_ms
+        restored.session_timeout_ms = old.session_timeout_ms
+        restored.rebalance_timeout_ms = old.rebalance_timeout_ms
         table.timers.cancel(heartbeat_key(group.group_id, member.member_id))
         schedule_heartbeat(table, group, restored, joining.instant)

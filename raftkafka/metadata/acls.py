@@ -158,7 +158,8 @@ class AclSet:  # noqa: PLW1641 (not hashable, like the dictionaries of the image
         def changed(acls: tuple[Acl, ...]) -> tuple[Acl, ...]:
             return (*acls, acl) if is_added else tuple(each for each in acls if each != acl)
 
-        resource, grantee = (acl.resource_type, acl.pattern, acl.resource_name), (acl.principal, acl.resource_type, acl.permission)
+        resource = (acl.resource_type, acl.pattern, acl.resource_name)
+        grantee = (acl.principal, acl.resource_type, acl.permission)
         by_principal = self._by_resource.get(resource) or PersistentMap()
         by_principal = by_principal.updated(acl.principal, changed(by_principal.get(acl.principal) or ()) or None)
         granted = (self._by_grantee.get(grantee) or PersistentMap()).updated(acl, (sequence, acl) if is_added else None)

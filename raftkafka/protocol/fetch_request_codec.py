@@ -297,7 +297,9 @@ def _single_partition_body(request: FetchRequestData) -> bytes | None:
 
 
 def _write_partition(out: bytearray, wanted: FetchPartition, version: int) -> None:
-    partition, leader_epoch, fetch_offset = wanted.partition, wanted.current_leader_epoch, wanted.fetch_offset
+    partition = wanted.partition
+    leader_epoch = wanted.current_leader_epoch
+    fetch_offset = wanted.fetch_offset
     log_start_offset, max_bytes = wanted.log_start_offset, wanted.partition_max_bytes
     if version >= 12:
         out += _PARTITION_V12.pack(partition, leader_epoch, fetch_offset, wanted.last_fetched_epoch, log_start_offset, max_bytes)

@@ -164,8 +164,12 @@ def _write_result(head: bytearray, result: FetchPartitionResult, version: int, b
     copied into `head`.
     """
     flexible = version >= FIRST_FLEXIBLE_VERSION
-    partition, error_code, high_watermark = result.partition, result.error_code, result.high_watermark
-    last_stable_offset, log_start_offset, aborted = result.last_stable_offset, result.log_start_offset, result.aborted_transactions
+    partition = result.partition
+    error_code = result.error_code
+    high_watermark = result.high_watermark
+    last_stable_offset = result.last_stable_offset
+    log_start_offset = result.log_start_offset
+    aborted = result.aborted_transactions
     if flexible and aborted is None:
         head += _RESULT_V12.pack(
             partition, error_code, high_watermark, last_stable_offset, log_start_offset, 0, result.preferred_read_replica

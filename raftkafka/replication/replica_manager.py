@@ -361,7 +361,9 @@ class ReplicaManager:
 
     def waiting_requests(self) -> Mapping[str, tuple[int, int]]:
         """Returns the number of waiting requests and the number of their partitions, by API name."""
-        produce, fetch, delete = self._acknowledgements.deadlines, self._fetches.deadlines, self._deletions
+        produce = self._acknowledgements.deadlines
+        fetch = self._fetches.deadlines
+        delete = self._deletions
         return {
             "Produce": (len(produce), sum(len(request.waiters) for request in produce)),
             "Fetch": (len(fetch), sum(len(context.partitions) for context in fetch)),
@@ -507,7 +509,8 @@ class ReplicaManager:
             if partition.leader is not None:
                 now_ms = max(now_ms, self._scheduler.now_ms)
                 if now_ms != excused_at_ms:
-                    excused_at_ms, excused_ms = now_ms, self.grace_ms(now_ms - self._settings.replica_lag_time_max_ms, now_ms)
+                    excused_at_ms = now_ms
+                    excused_ms = self.grace_ms(now_ms - self._settings.replica_lag_time_max_ms, now_ms)
                 proposal = partition.leader.propose_shrink(now_ms - excused_ms)
                 if proposal is not None:
                     self._submit(partition.leader, proposal)

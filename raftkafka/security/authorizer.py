@@ -107,7 +107,8 @@ class Authorizer:
         return allowed or (not found and self._allow_if_no_acl)
 
 
-AUTHORIZER_KEY, STANDARD_AUTHORIZER = "authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+AUTHORIZER_KEY = "authorizer.class.name"
+STANDARD_AUTHORIZER = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 SUPER_USERS_KEY, ALLOW_KEY = "super.users", "allow.everyone.if.no.acl.found"
 
 

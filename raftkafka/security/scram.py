@@ -126,7 +126,9 @@ class ScramClient:
 
     def _prove(self, server_first: bytes) -> bytes:
         fields = dict(part.split(b"=", 1) for part in server_first.split(b",") if b"=" in part)
-        nonce, salt, iterations = fields.get(b"r", b""), _decoded(fields.get(b"s", b"")), fields.get(b"i", b"")
+        nonce = fields.get(b"r", b"")
+        salt = _decoded(fields.get(b"s", b""))
+        iterations = fields.get(b"i", b"")
         if (
             not nonce.startswith(self._nonce)
             or nonce == self._nonce

@@ -134,7 +134,9 @@ def _configure(context: ssl.SSLContext, settings: TlsSettings) -> None:
 
 def _store(keys: Mapping[str, str], what: str, *, inline: tuple[str, ...]) -> Store | None:
     """Returns the key store or trust store that the configs name, or None."""
-    type_key, location_key, password_key = f"ssl.{what}.type", f"ssl.{what}.location", f"ssl.{what}.password"
+    type_key = f"ssl.{what}.type"
+    location_key = f"ssl.{what}.location"
+    password_key = f"ssl.{what}.password"
     kind = (keys.get(type_key) or default_of(type_key)).strip().upper()
     location, password = (keys.get(location_key) or "").strip(), keys.get(password_key)
     given = [key for key in inline if keys.get(key)]

@@ -33,7 +33,9 @@ class DescriptorBudget:
 
 def divide(limit: int, *, in_use: int) -> DescriptorBudget:
     """`in_use` counts the descriptors that stay open: inherited ones, locks and listeners. Raises `TooFewDescriptors`."""
-    beyond_limits, http_connections, persist_threads = min(128, limit // 8), min(64, limit // 32), max(2, min(16, limit // 64))
+    beyond_limits = min(128, limit // 8)
+    http_connections = min(64, limit // 32)
+    persist_threads = max(2, min(16, limit // 64))
     shared = limit - in_use - _UNCOUNTED - beyond_limits - http_connections - persist_threads * _PER_PERSIST_THREAD
     if shared < _MIN_SHARED:
         raise TooFewDescriptors(f"the limit of {limit} open files is too low, because {in_use} are in use; raise it with `ulimit -n 4096`")

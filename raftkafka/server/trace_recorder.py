@@ -162,7 +162,11 @@ class TraceRecorder:
             "earlier": self._earlier,
         }
         self._earlier = []
-        self._messages, self._idle, self._arrived, self._events, self._left_out = [], [], [], [], 0
+        self._messages = []
+        self._idle = []
+        self._arrived = []
+        self._events = []
+        self._left_out = 0
         return update
 
     # Helpers.

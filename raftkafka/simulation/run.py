@@ -293,7 +293,9 @@ class Run:
 
     def _require_convergence(self) -> None:
         """Checks that load balancing converges now that the load is steady."""
-        world, checker, rest_ms = self.world, self._invariants.balance, self.profile.rest_ms
+        world = self.world
+        checker = self._invariants.balance
+        rest_ms = self.profile.rest_ms
         since_us, moves = world.heap.now_us, checker.moves
         most = MAX_MOVES_PER_PARTITION * len(self.clients.topic_partitions)
         world.run_until(lambda: checker.idle_ms(since_us) >= rest_ms or checker.moves - moves > most, timeout_ms=self.profile.liveness_ms)

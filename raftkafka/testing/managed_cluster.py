@@ -268,7 +268,8 @@ class ManagedCluster:
 
     def _wait_until_ready(self) -> None:
         """Waits until the running nodes see each other unfenced. If one of them exits, the error shows the end of its log."""
-        layout, nodes = self._open_nodes.layout, [node for node in self._open_nodes.running() if node.node_id not in self._silent]
+        layout = self._open_nodes.layout
+        nodes = [node for node in self._open_nodes.running() if node.node_id not in self._silent]
         if not layout.formed:
             nodes = list(layout.nodes)  # At the first start, a node that has exited already is a failure too.
         if len(nodes) <= len(layout.nodes) // 2:

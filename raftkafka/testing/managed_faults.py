@@ -114,7 +114,9 @@ def _is_in_force(fault: ActiveFault) -> bool:
 
 def _described(fault: ActiveFault) -> dict[str, Any]:
     """Returns the arguments of an `InjectedFault`. A node that the test has started or resumed since is no longer part of its fault."""
-    record, requests, held = fault.record, fault.spec.requests, fault.conditions.down | fault.conditions.paused
+    record = fault.record
+    requests = fault.spec.requests
+    held = fault.conditions.down | fault.conditions.paused
     nodes = [each for each in record.nodes if each in held] if fault.kind.is_node_state else record.nodes
     counting = {"counter_file": str(counter_file(fault)), "skip": requests.skip, "times": requests.times}
     needs_restore = KINDS[record.kind].stays_until_healed

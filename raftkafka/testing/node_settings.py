@@ -24,7 +24,9 @@ from raftkafka.cluster.systems import SECOND_PORT_OFFSET, second_address
 TEST_DEFAULTS: Mapping[str, str] = {"offsets.topic.num.partitions": "5", "group.initial.rebalance.delay.ms": "0"}
 """These make a new consumer group usable at once."""
 
-_SUPER_USERS, _MECHANISMS, _PROTOCOLS = "super.users", "sasl.enabled.mechanisms", "listener.security.protocol.map"
+_SUPER_USERS = "super.users"
+_MECHANISMS = "sasl.enabled.mechanisms"
+_PROTOCOLS = "listener.security.protocol.map"
 
 
 def with_http_ports(layout: ClusterLayout) -> ClusterLayout:

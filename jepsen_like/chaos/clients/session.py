@@ -233,7 +233,9 @@ class Session:
 
 def record_of(message: Message, topic: str) -> tuple[str, int, int]:
     """Returns the key, offset and value of a record in a run on `topic`. Raises `ValueError` if the value is not a number."""
-    partition, offset, value = message.partition(), message.offset(), message.value()
+    partition = message.partition()
+    offset = message.offset()
+    value = message.value()
     assert partition is not None and offset is not None
     return key_of(partition, COPIES if message.topic() == copies_of(topic) else TOPIC), offset, int(value or b"")
 

@@ -11,7 +11,9 @@ import attrs
 WARM_UP_S = 60.0
 """The time that sessions get to adapt to the machine. After it, a run without faults must not fence a broker."""
 
-_FENCED, _ELECTED, _LAPSED = "broker-fenced", "controller-active", "session-lost"
+_FENCED = "broker-fenced"
+_ELECTED = "controller-active"
+_LAPSED = "session-lost"
 _LINE = re.compile(rf"(\S+Z) \w+ +(\[node \d+\] ({_FENCED}|broker-unfenced|{_ELECTED}|candidate|session-\S+)(?: .*)?)")
 
 

@@ -29,8 +29,14 @@ from raftkafka.metadata.image import MetadataImage
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.security.authorizer import Client
 
-GROUP, TOPIC, TRANSACTIONAL_ID = AclResource.GROUP, AclResource.TOPIC, AclResource.TRANSACTIONAL_ID
-READ, WRITE, DELETE, ALTER, DESCRIBE = Operation.READ, Operation.WRITE, Operation.DELETE, Operation.ALTER, Operation.DESCRIBE
+GROUP = AclResource.GROUP
+TOPIC = AclResource.TOPIC
+TRANSACTIONAL_ID = AclResource.TRANSACTIONAL_ID
+READ = Operation.READ
+WRITE = Operation.WRITE
+DELETE = Operation.DELETE
+ALTER = Operation.ALTER
+DESCRIBE = Operation.DESCRIBE
 CLUSTER_ACTION = Operation.CLUSTER_ACTION
 
 

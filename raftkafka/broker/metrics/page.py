@@ -74,7 +74,8 @@ def _broker(components: Components, now_ms: int) -> Chunks:
         "The broker state: 1 starting, 2 recovery, 3 running, 6 in controlled shutdown, 7 stopped.",
         BROKER_STATES[components.lifecycle.state],
     )
-    prefix, age_ms = "server_broker_metadata_metrics_last_applied_record", age_of_metadata_ms(components, now_ms)
+    prefix = "server_broker_metadata_metrics_last_applied_record"
+    age_ms = age_of_metadata_ms(components, now_ms)
     yield from gauge(
         f"{prefix}_offset", "Offset of the last metadata record that the broker has applied.", components.services.metadata.applied_offset
     )

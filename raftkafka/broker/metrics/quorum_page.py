@@ -100,7 +100,9 @@ def age_of_metadata_ms(components: Components, now_ms: int) -> int:
 def controller_page(components: Components, now_ms: int) -> Chunks:
     """Yields the controller's metrics: the state of the cluster, and the controller's own activity."""
     assert components.controller is not None
-    image, prefix, events = components.services.image, "controller_kafkacontroller", components.counts.events
+    image = components.services.image
+    prefix = "controller_kafkacontroller"
+    events = components.counts.events
     offline = not_preferred = total = 0
     registrations = image.topics.partitions()
     while some := list(islice(registrations, REGISTRATIONS_PER_CHUNK)):

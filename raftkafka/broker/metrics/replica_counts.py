@@ -154,7 +154,9 @@ class ReplicaCounts:
                 produce_requests=partition.requests - partition.reads - seen.requests + seen.reads,
                 fetch_requests=partition.reads - seen.reads,
             )
-            seen.end_offset, seen.bytes_in, seen.bytes_out = end_offset, partition.bytes_in, partition.bytes_out
+            seen.end_offset = end_offset
+            seen.bytes_in = partition.bytes_in
+            seen.bytes_out = partition.bytes_out
             seen.requests, seen.reads = partition.requests, partition.reads
             self._all_topics.add(increment)
             self._topics.setdefault(partition.topic, TrafficCounts()).add(increment)

@@ -130,7 +130,9 @@ def _fetchers(components: Components, rows: list[ReplicaRow], now_ms: int) -> Ch
     """Yields the follower metrics, labeled like Apache Kafka's fetcher threads. Here each leader has one fetcher, without
     its own thread.
     """
-    fetchers, prefix, label = components.replicas.fetchers(), "server_replicafetchermanager", '{clientId="Replica"}'
+    fetchers = components.replicas.fetchers()
+    prefix = "server_replicafetchermanager"
+    label = '{clientId="Replica"}'
     followed = [row for row in rows if not row.leads and row.leader_id >= 0]
     sent = {str(fetcher.leader_id): fetcher.request_count for fetcher in fetchers}
     history = components.counts.history.growth("fetchers", sent, started_ms=components.counts.started_ms, now_ms=now_ms)

@@ -82,7 +82,9 @@ def request_times_page(components: Components, now_ms: int, wanted: Collection[s
         yield from counter(f"{PREFIX}_requests", "Requests, by API and version.", _received(components))
     if is_wanted("errors"):
         yield from counter(f"{PREFIX}_errors", "Error codes in responses; NONE counts responses without errors.", _errors(components))
-    requests, history, started_ms = components.services.requests, components.counts.history, components.counts.started_ms
+    requests = components.services.requests
+    history = components.counts.history
+    started_ms = components.counts.started_ms
 
     def recent_growth(name: str, counts: Mapping[Counted, int]) -> Mapping[Counted, int]:
         return history.growth(name, counts, started_ms=started_ms, now_ms=now_ms).counts

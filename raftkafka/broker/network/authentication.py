@@ -196,7 +196,9 @@ class Authenticator:
             rejected = SaslHandshakeResponse(error_code=ErrorCode.UNSUPPORTED_SASL_MECHANISM, mechanisms=enabled)
             self._reject(connection, header, rejected, f"the mechanism {mechanism!r} is not enabled", now_ms)
             return
-        sasl.mechanism, sasl.raw, sasl.begun_ms = mechanism, header.api_version == 0, now_ms
+        sasl.mechanism = mechanism
+        sasl.raw = header.api_version == 0
+        sasl.begun_ms = now_ms
         sasl.exchange = sasl.settings.server(
             mechanism,
             credential_of=self._credential_of,

@@ -200,7 +200,10 @@ class ControlLinks:
             self._emit(CloseLink(link_id))
             return
         link = self._link(link_id)
-        link.open, link.dialing, link.refused, link.opened_ms = True, False, False, now_ms
+        link.open = True
+        link.dialing = False
+        link.refused = False
+        link.opened_ms = now_ms
         self._emit(SendOnLink(link_id, (encode_control(self._hello),)))
 
     def link_closed(self, link_id: LinkId, *, refused: bool, now_ms: int) -> NodeId | None:
@@ -212,7 +215,10 @@ class ControlLinks:
             return None
         node_id = self._by_link_id.get(link_id)
         link = self._link(link_id)
-        was_open, link.open, link.dialing, link.refused = link.open, False, False, refused
+        was_open = link.open
+        link.open = False
+        link.dialing = False
+        link.refused = refused
         if refused and node_id is not None:
             self._refused(node_id)
         if link.wanted and was_open and now_ms >= link.opened_ms + self._redial_backoff_ms:

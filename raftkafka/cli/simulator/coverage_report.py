@@ -49,7 +49,8 @@ def report_lines(files: Sequence[FileCoverage], packages: Sequence[str]) -> Iter
     yield "Never reached (12-15: these lines; 20->24: the branch from line 20 to line 24):"
     for file in files:
         if file.gaps:
-            statements, branches = f"{file.reached_statements}/{file.statements}", f"{file.reached_branches}/{file.branches}"
+            statements = f"{file.reached_statements}/{file.statements}"
+            branches = f"{file.reached_branches}/{file.branches}"
             yield f"\n{file.path}: {statements} statements, {branches} branches reached"
             for function, gaps in file.gaps.items():
                 yield from textwrap.wrap(

@@ -112,7 +112,8 @@ async def delete_records(cluster: ClusterClient, body: dict[str, Any]) -> dict[s
     try:
         responses = await cluster.send_to_leaders(partitions, build)
     except PartitionsUnavailable as error:
-        responses, codes = list(error.responses), {each.partition: code for each, code in error.partitions.items()}
+        responses = list(error.responses)
+        codes = {each.partition: code for each, code in error.partitions.items()}
     results = [
         each
         for final, response in responses

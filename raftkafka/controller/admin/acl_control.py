@@ -126,7 +126,9 @@ def _matches_name(wanted: AclFilter, acl: Acl) -> bool:
 
 
 def _checked(creation: AclCreation) -> Acl:
-    kind, name, pattern = creation.resource_type, creation.resource_name, creation.resource_pattern_type
+    kind = creation.resource_type
+    name = creation.resource_name
+    pattern = creation.resource_pattern_type
     if kind not in set(AclResource) or kind <= AclResource.ANY:
         raise _error(f"Invalid resourceType {kind}")
     if pattern not in (Pattern.LITERAL, Pattern.PREFIXED):

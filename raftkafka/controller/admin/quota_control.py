@@ -46,7 +46,9 @@ class _Kind:
     largest: int | None
 
 
-_LONG, _INT, _DOUBLE = _Kind("LONG", 2**63 - 1), _Kind("INT", 2**31 - 1), _Kind("DOUBLE", None)
+_LONG = _Kind("LONG", 2**63 - 1)
+_INT = _Kind("INT", 2**31 - 1)
+_DOUBLE = _Kind("DOUBLE", None)
 
 _CLIENT_KEYS: Mapping[str, _Kind] = {
     PRODUCER_BYTE_RATE: _LONG,

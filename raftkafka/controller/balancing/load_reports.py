@@ -176,7 +176,9 @@ class LoadReports:
             known.reporter = node_id
         counts = (traffic.bytes_in, traffic.bytes_out, traffic.requests)
         known.rates.add(counts, counted_ms=traffic.led_ms, weighed_ms=weighed_ms)
-        known.leader_epoch, known.at_ms, known.size = traffic.leader_epoch, reporter.clock_ms, traffic.size
+        known.leader_epoch = traffic.leader_epoch
+        known.at_ms = reporter.clock_ms
+        known.size = traffic.size
 
     def _orphan(self, known: _TrackedPartition, idle_until_ms: int) -> None:
         """Marks a partition as having no reporter. The partition counts as idle until `idle_until_ms` on the old reporter's clock."""

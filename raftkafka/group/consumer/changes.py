@@ -69,13 +69,16 @@ def encode(group_id: str, change: Change) -> CoordinatorRecord:
             if epoch is not None:
                 value = schemas.ConsumerGroupTargetAssignmentMetadataValue(assignment_epoch=epoch, assignment_timestamp=assigned_ms)
         case TargetChange(member_id, partitions):
-            key_type, key = 7, schemas.ConsumerGroupTargetAssignmentMemberKey(group_id=group_id, member_id=member_id)
+            key_type = 7
+            key = schemas.ConsumerGroupTargetAssignmentMemberKey(group_id=group_id, member_id=member_id)
             value = None if partitions is None else _target_value(partitions)
         case CurrentAssignmentChange(member_id, current_assignment):
-            key_type, key = 8, schemas.ConsumerGroupCurrentMemberAssignmentKey(group_id=group_id, member_id=member_id)
+            key_type = 8
+            key = schemas.ConsumerGroupCurrentMemberAssignmentKey(group_id=group_id, member_id=member_id)
             value = None if current_assignment is None else _current_assignment_value(current_assignment)
         case RegexChange(regex, resolved):
-            key_type, key = 16, schemas.ConsumerGroupRegularExpressionKey(group_id=group_id, regular_expression=regex)
+            key_type = 16
+            key = schemas.ConsumerGroupRegularExpressionKey(group_id=group_id, regular_expression=regex)
             value = None
             if resolved is not None:
                 value = schemas.ConsumerGroupRegularExpressionValue(

@@ -48,7 +48,8 @@ def join(
 ) -> None:
     """Handles JoinGroup. Raises `ApiError` to reject the request."""
     protocols = tuple((protocol.name, bytes(protocol.metadata)) for protocol in request.protocols)
-    member_id, instance_id = request.member_id or id_to_text(random_id(table.rng)), request.group_instance_id
+    member_id = request.member_id or id_to_text(random_id(table.rng))
+    instance_id = request.group_instance_id
     _validate_join(table, group, member_id, request)
     if not request.member_id and instance_id is None and context.api_version >= _FIRST_VERSION_REQUIRING_MEMBER_ID:
         done(JoinGroupResponse(error_code=ErrorCode.MEMBER_ID_REQUIRED, member_id=member_id))

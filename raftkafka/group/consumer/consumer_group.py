@@ -76,7 +76,9 @@ class ConsumerGroup:
             regexes=dict(self.regexes),
             pacing=self.pacing,
         )
-        copy._owners, copy._static_members, copy._topics = self.owners, self._static_members, self._topics
+        copy._owners = self.owners
+        copy._static_members = self._static_members
+        copy._topics = self._topics
         copy._shares_owners = self._shares_owners = True
         return copy
 

@@ -43,7 +43,9 @@ def admit_member(draft: ConsumerDraft, member_id: str, instance_id: str | None, 
     owner = group.static_member(instance_id)
     if owner is None:
         return
-    before, current_assignment, target = group.members[owner], group.current_assignment(owner), group.target(owner)
+    before = group.members[owner]
+    current_assignment = group.current_assignment(owner)
+    target = group.target(owner)
     if not is_classic and before.classic is None and current_assignment.epoch != STATIC_LEAVE_EPOCH:
         raise ApiError(
             ErrorCode.UNRELEASED_INSTANCE_ID,

@@ -69,11 +69,13 @@ def encode(group_id: str, change: Change) -> CoordinatorRecord:
             if epoch is not None:
                 value = schemas.ShareGroupTargetAssignmentMetadataValue(assignment_epoch=epoch, assignment_timestamp=assigned_ms)
         case TargetChange(member_id, partitions):
-            key_type, key = 13, schemas.ShareGroupTargetAssignmentMemberKey(group_id=group_id, member_id=member_id)
+            key_type = 13
+            key = schemas.ShareGroupTargetAssignmentMemberKey(group_id=group_id, member_id=member_id)
             if partitions is not None:
                 value = schemas.ShareGroupTargetAssignmentMemberValue(topic_partitions=_topics(partitions))
         case ShareAssignmentChange(member_id, current_assignment):
-            key_type, key = 14, schemas.ShareGroupCurrentMemberAssignmentKey(group_id=group_id, member_id=member_id)
+            key_type = 14
+            key = schemas.ShareGroupCurrentMemberAssignmentKey(group_id=group_id, member_id=member_id)
             if current_assignment is not None:
                 value = schemas.ShareGroupCurrentMemberAssignmentValue(
                     member_epoch=current_assignment.epoch,

@@ -115,19 +115,19 @@ def alter(
     _require_empty(group)
     response, start_offsets = AlterShareGroupOffsetsResponse(), dict[PartitionKey, int]()
     for topic in request.topics:
-        topic_id, count = table.topics.id_of(topic.topic_name), table.topics.partition_count(topic.topic_name)
+        topic_id = table.topics.id_of(topic.topic_name)
+        count = table.topics.partition_count(topic.topic_name)
         item = AlterShareGroupOffsetsResponseTopic(topic_name=topic.topic_name, topic_id=topic_id or NO_TOPIC_ID)
         response.responses.append(item)
         for partition in topic.partitions:
             result = AlterShareGroupOffsetsResponsePartition(partition_index=partition.partition_index)
             item.partitions.append(result)
             if topic_id is None or not 0 <= partition.partition_index < count:
-                result.error_code, result.error_message = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, _UNKNOWN_PARTITION_MESSAGE
+                result.error_code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+                result.error_message = _UNKNOWN_PARTITION_MESSAGE
             elif partition.start_offset < NO_START_OFFSET:
-                result.error_code, result.error_message = (
-                    ErrorCode.INVALID_REQUEST,
-                    f"Start offset {partition.start_offset} is invalid. Use -1 or higher.",
-                )
+                result.error_code = ErrorCode.INVALID_REQUEST
+                result.error_message = f"Start offset {partition.start_offset} is invalid. Use -1 or higher."
             else:
                 start_offsets[PartitionKey(topic_id, partition.partition_index)] = partition.start_offset
     response.responses.sort(key=lambda item: item.topic_id != NO_TOPIC_ID)  # Kafka lists unknown topics first

@@ -177,7 +177,9 @@ class ControllerSearch:
         """Sends a request. If it causes an entry, the controller must not report a success until that entry is committed."""
         self._walk.note(text)
         self._request_count += 1
-        number, controller, start_offset = self._request_count, self._controller, self._image.offset
+        number = self._request_count
+        controller = self._controller
+        start_offset = self._image.offset
         self._unanswered[number] = text
         replies: list[tuple[Any, int]] = []
         end_offset: int | None = None
@@ -407,8 +409,10 @@ class ControllerSearch:
     # The operator
 
     def _create_topic(self) -> None:
-        name, count = self._rng.choice(TOPICS), self._rng.randint((self._max_partitions + 1) // 2, self._max_partitions)
-        factor, existed = self._rng.choice((1, 2, 3, 3, 3, len(self._nodes))), name in self._image.topics.by_name
+        name = self._rng.choice(TOPICS)
+        count = self._rng.randint((self._max_partitions + 1) // 2, self._max_partitions)
+        factor = self._rng.choice((1, 2, 3, 3, 3, len(self._nodes)))
+        existed = name in self._image.topics.by_name
         request = CreateTopicsRequest(topics=[CreatableTopic(name=name, num_partitions=count, replication_factor=factor)])
         self._send(request, f"topic {name} is created with {count} partitions of {factor} replicas")
         topic = self._image.topics.by_name.get(name)

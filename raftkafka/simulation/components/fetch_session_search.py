@@ -249,11 +249,14 @@ class FetchSessionSearch:
         consumer = self._rng.choice(self._consumers)
         if consumer.epoch == INITIAL_EPOCH or consumer.request is not None:
             return
-        epoch, version, expected = consumer.epoch, consumer.version, ErrorCode.INVALID_FETCH_SESSION_EPOCH
+        epoch = consumer.epoch
+        version = consumer.version
+        expected = ErrorCode.INVALID_FETCH_SESSION_EPOCH
         if self._walk.chance(0.7):
             epoch = self._rng.choice([each for each in (epoch - 1, epoch + 1) if each > INITIAL_EPOCH])
         else:
-            version, expected = 12 if version >= FIRST_VERSION_WITH_IDS else 13, ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR
+            version = 12 if version >= FIRST_VERSION_WITH_IDS else 13
+            expected = ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR
         self._walk.note(f"{consumer.name} sends epoch {epoch} in version {version}")
         code = self._fetch_now([], version, session_id=consumer.session_id, epoch=epoch).error_code
         if code != ErrorCode.FETCH_SESSION_ID_NOT_FOUND or not self._is_evictable(consumer):
@@ -262,7 +265,9 @@ class FetchSessionSearch:
     def _restart_consumer(self) -> None:
         """Makes the next request a full one. It either closes the old session, or leaves it for eviction."""
         consumer = self._rng.choice(self._consumers)
-        consumer.session_id, consumer.epoch, consumer.request = self._rng.choice((NO_SESSION, consumer.session_id)), INITIAL_EPOCH, None
+        consumer.session_id = self._rng.choice((NO_SESSION, consumer.session_id))
+        consumer.epoch = INITIAL_EPOCH
+        consumer.request = None
         self._walk.note(f"{consumer.name} gives up its session")
 
     # The partitions

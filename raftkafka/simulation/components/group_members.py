@@ -28,7 +28,9 @@ from raftkafka.simulation.components.walk import Walk
 from raftkafka.simulation.workload.groups.assignor import assign_range, decode_assignment, encode_assignment, encode_subscription
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition
 
-SESSION_TIMEOUT_MS, REBALANCE_TIMEOUT_MS, HEARTBEAT_INTERVAL_MS = 10_000, 15_000, 3_000
+SESSION_TIMEOUT_MS = 10_000
+REBALANCE_TIMEOUT_MS = 15_000
+HEARTBEAT_INTERVAL_MS = 3_000
 LEAVE_EPOCH, STATIC_LEAVE_EPOCH = -1, -2
 FORGOTTEN = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_INSTANCE_ID, ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.GROUP_ID_NOT_FOUND)
 """The errors after which a member gives up its partitions, and joins as a new member."""
@@ -143,7 +145,10 @@ class ClassicMember:
         self._world.call(self._world.host.coordinator.leave_group, request, 5, f"{self.name} leaves", lambda response: None)
 
     def _join(self) -> None:
-        self._must_join, self.partitions, self._assignments, self._assigned_version = False, [], None, None
+        self._must_join = False
+        self.partitions = []
+        self._assignments = None
+        self._assigned_version = None
         self.membership.confirmed_ms = None
         request = JoinGroupRequest(
             session_timeout_ms=SESSION_TIMEOUT_MS,
@@ -156,7 +161,9 @@ class ClassicMember:
 
     def _joined(self, response: JoinGroupResponse, sent_ms: int) -> None:
         membership = self.membership
-        membership.member_id, membership.epoch, self._protocol = response.member_id, response.generation_id, response.protocol_name
+        membership.member_id = response.member_id
+        membership.epoch = response.generation_id
+        self._protocol = response.protocol_name
         self._assignments = []
         if response.leader == membership.member_id:
             self._assigned_version = self._world.version() if not response.skip_assignment else object()
@@ -236,7 +243,9 @@ class ConsumerMember:
         self.topics, self._sends_all, self.membership.confirmed_ms = topics, True, None
 
     def poll(self) -> None:
-        membership, sent_ms, topics = self.membership, self._world.host.now_ms, self.topics
+        membership = self.membership
+        sent_ms = self._world.host.now_ms
+        topics = self.topics
         if membership.is_waiting:
             return
         membership.is_waiting = True
@@ -258,7 +267,8 @@ class ConsumerMember:
                 if code in FORGOTTEN:
                     self._rejoin(membership.member_id)
                 return
-            membership.epoch, membership.confirmed_ms = response.member_epoch, sent_ms if topics is self.topics else None
+            membership.epoch = response.member_epoch
+            membership.confirmed_ms = sent_ms if topics is self.topics else None
             if response.assignment is not None:
                 self._owned = [
                     TopicPartitions(topic_id=each.topic_id, partitions=each.partitions) for each in response.assignment.topic_partitions

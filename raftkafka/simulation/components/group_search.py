@@ -221,7 +221,8 @@ class GroupSearch:
 
     def _change_topic(self) -> None:
         world, topic = self._world, self._rng.choice(TOPICS)
-        topic_id, count = world.id_of(topic), 0 if topic in world.counts and self._walk.chance(0.3) else world.partition_count(topic) + 1
+        topic_id = world.id_of(topic)
+        count = 0 if topic in world.counts and self._walk.chance(0.3) else world.partition_count(topic) + 1
         self._walk.note(f"topic {topic} has {count} partitions")
         world.set_partition_count(topic, count)
         if not count and topic_id is not None:

@@ -129,7 +129,10 @@ class LogModel:
         while last_batch is not None:
             history.append(last_batch)
             last_batch = last_batch.previous
-        self.batches, self.producers, self.transactions, self.transaction_of = [], {}, [], {}
+        self.batches = []
+        self.producers = {}
+        self.transactions = []
+        self.transaction_of = {}
         for batch in reversed(history):
             self.append(batch)
         self.end_offset = end_offset
@@ -179,7 +182,9 @@ class LogModel:
     def _note_producer(self, batch: ModelBatch) -> None:
         producer = self.producers.setdefault(batch.producer_id, ModelProducer(epoch=batch.producer_epoch, epoch_offset=batch.base_offset))
         if producer.epoch != batch.producer_epoch:
-            producer.epoch, producer.epoch_offset, producer.recent = batch.producer_epoch, batch.base_offset, []
+            producer.epoch = batch.producer_epoch
+            producer.epoch_offset = batch.base_offset
+            producer.recent = []
         producer.last_timestamp = batch.max_timestamp
         if batch.marker is not None:
             producer.coordinator_epoch, producer.marker_offset = batch.coordinator_epoch, batch.base_offset

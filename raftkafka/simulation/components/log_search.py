@@ -232,7 +232,8 @@ class LogSearch:
         if coordinator_epoch is None:
             batch, origin = self._data_batch(producer_id, epoch=epoch, sequence=sequence), AppendOrigin.CLIENT
         else:
-            batch, origin = self._marker(producer_id, epoch=epoch, coordinator_epoch=coordinator_epoch), AppendOrigin.COORDINATOR
+            batch = self._marker(producer_id, epoch=epoch, coordinator_epoch=coordinator_epoch)
+            origin = AppendOrigin.COORDINATOR
         code = ErrorCode.NONE
         try:
             self._log.append_as_leader(bytearray(batch.data), leader_epoch=self._leader_epoch, wall_ms=self._wall_ms, origin=origin)

@@ -89,7 +89,8 @@ class SecurityRequests:
     def _alter_quota(self, image: MetadataImage) -> tuple[ControllerRequest, Check]:
         rng = self._rng
         kind, name = rng.choice((USER, CLIENT_ID)), rng.choice((None, *USERS))
-        key, value = rng.choice((PRODUCER_BYTE_RATE, CONSUMER_BYTE_RATE)), rng.choice((None, 1_000.0, 2_000.0))
+        key = rng.choice((PRODUCER_BYTE_RATE, CONSUMER_BYTE_RATE))
+        value = rng.choice((None, 1_000.0, 2_000.0))
         entry = EntryData(
             entity=[EntityData(entity_type=kind, entity_name=name)], ops=[OpData(key=key, value=value or 0.0, remove=not value)]
         )

@@ -43,7 +43,9 @@ KEY = ShareKey("group", PartitionKey(TopicId(b"topic-0123456789"), 0))
 MEMBERS = ("a", "b", "c")
 LOCK_DURATIONS_MS = (2_000, 30_000)
 """One is shorter and one is longer than the time for which an acknowledgement waits while writes fail."""
-AVAILABLE, ACQUIRED, ARCHIVED = DeliveryState.AVAILABLE, DeliveryState.ACQUIRED, DeliveryState.ARCHIVED
+AVAILABLE = DeliveryState.AVAILABLE
+ACQUIRED = DeliveryState.ACQUIRED
+ARCHIVED = DeliveryState.ARCHIVED
 TIMED_OUT = ShareStateResult(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE)
 
 States = dict[int, tuple[DeliveryState, int]]
@@ -294,7 +296,8 @@ class ShareSearch:
             own = [offset for offset, holder in held if holder == member]
             offsets = own[rng.choice((0, rng.randrange(len(own)))) :][: rng.choice((1, 3, 20))]
         else:
-            member, first_offset = rng.choice(MEMBERS), rng.randint(max(0, self._start_offset - 2), self._end_offset)
+            member = rng.choice(MEMBERS)
+            first_offset = rng.randint(max(0, self._start_offset - 2), self._end_offset)
             offsets = list(range(first_offset, first_offset + rng.randint(1, 3)))
         acknowledgements = []
         for first_offset in (each for each in offsets if each - 1 not in offsets):

@@ -108,7 +108,9 @@ class TransactionSearch:
         self._is_idle = False
         """Whether time passes without any request, so that only a timeout can abort a transaction."""
         self._host = host = CoordinatorHost(walk, self._make_coordinator)
-        host.on_append, host.on_truncation, host.after_work = self._check_record, self._forget_truncated, self._take_markers
+        host.on_append = self._check_record
+        host.on_truncation = self._forget_truncated
+        host.after_work = self._take_markers
         host.start()
 
     def operations(self) -> dict[Callable[[], None], float]:

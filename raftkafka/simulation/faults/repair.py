@@ -89,7 +89,9 @@ class Operator:
 
     def _is_reported(self, replica: Replica) -> bool:
         """Returns whether the metadata lists the replica as offline, and another one leads."""
-        image, partition, node_id = newest_image(self._world), self._registration(replica), self._damage.node_id
+        image = newest_image(self._world)
+        partition = self._registration(replica)
+        node_id = self._damage.node_id
         if image is None or partition is None or node_id not in partition.replicas:
             return False  # The broker is about to delete the replica.
         is_listed = not image.brokers[node_id].has_online(partition.directory(node_id))

@@ -49,7 +49,8 @@ class BalanceChecker:
 
     def _moved(self, who: str, name: str) -> None:
         self._note()
-        process, controller = self._world.machines[who].process, self._controllers.setdefault(who, _Controller())
+        process = self._world.machines[who].process
+        controller = self._controllers.setdefault(who, _Controller())
         assert process is not None and isinstance(process.node, BrokerNode)
         config, now_ms = process.node.config, process.now_ms
         moved_ms = controller.moved_ms.get(name)

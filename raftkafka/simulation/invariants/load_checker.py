@@ -31,7 +31,8 @@ class LoadChecker:
     def __init__(self, components: Components, disk: SimDisk) -> None:
         self._components = components
         self._disk = disk
-        self._group_loads, self._transaction_loads = components.groups.load_times_ms, components.transactions.load_times_ms
+        self._group_loads = components.groups.load_times_ms
+        self._transaction_loads = components.transactions.load_times_ms
         self._load_count = 0
         self._checked: dict[PartitionKey, State] = {}
 

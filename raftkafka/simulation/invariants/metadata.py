@@ -188,7 +188,9 @@ def reassignment_well_formed(name: str, registration: PartitionRegistration) -> 
     Hazard: a reassignment never completes, or leaves no replica.
     Source: KIP-455; Apache Kafka's PartitionReassignmentReplicas.
     """
-    replicas, adding, removing = registration.replicas, {*registration.adding_replicas}, {*registration.removing_replicas}
+    replicas = registration.replicas
+    adding = {*registration.adding_replicas}
+    removing = {*registration.removing_replicas}
     if len({*replicas}) == len(replicas) and (adding | removing) <= {*replicas} and not adding & removing and removing != {*replicas}:
         return None
     text = phrase("violations.reassignment-malformed", name=name)

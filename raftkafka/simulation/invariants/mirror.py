@@ -138,7 +138,10 @@ class LogMirror:
 
     def _reread(self, log: PartitionLog) -> int:
         before = self.batches
-        self.batches, self._bases, self._places, self.damaged = [], [], [], None
+        self.batches = []
+        self._bases = []
+        self._places = []
+        self.damaged = None
         self._version = log.segments.version
         self._was_damaged = log.damage is not None
         self.has_holes = self._was_damaged or any(segment.holes for segment in log.segments)

@@ -87,7 +87,8 @@ class TransactionChecker:
     def listen(self, intended: IntendedTransactions) -> None:
         """Starts tracking the transactions that clients intend, and checking the responses that they receive."""
         self._intended = intended
-        intended.on_commit_response, intended.on_offset_fetched = self._check_commit_response, self._check_fetched_offset
+        intended.on_commit_response = self._check_commit_response
+        intended.on_offset_fetched = self._check_fetched_offset
 
     # --- the transaction log
 

@@ -94,10 +94,12 @@ def known_to_its_coordinator(
     Source: KIP-890.
     """
     if transaction is not None and place in transaction.partitions:
-        epochs_later, is_decided = transaction.producer_epoch - header.producer_epoch, transaction.status.is_prepared
+        epochs_later = transaction.producer_epoch - header.producer_epoch
+        is_decided = transaction.status.is_prepared
         if not (is_decided and has_marker) and (epochs_later == 0 or (epochs_later == 1 and is_decided)):
             return None
-    where, who = f"{place.topic}-{place.partition}", f"producer {header.producer_id}/{header.producer_epoch}"
+    where = f"{place.topic}-{place.partition}"
+    who = f"producer {header.producer_id}/{header.producer_epoch}"
     known = "unknown producer" if transaction is None else f"{transaction.status.display_name}, epoch {transaction.producer_epoch}"
     return Breach(phrase("violations.unknown-transaction", where=where, offset=header.base_offset), known, who)
 
@@ -199,7 +201,8 @@ def transaction_state_matches_log(partition: int, node_id: int, live: Transactio
     Source: redpanda#6018 (a coordinator that forgets an open transaction).
     """
     for transactional_id in dict.fromkeys((*live.transactions, *replayed.transactions)):
-        in_memory, others = live.transactions.get(transactional_id), replayed.transactions.get(transactional_id)
+        in_memory = live.transactions.get(transactional_id)
+        others = replayed.transactions.get(transactional_id)
         if in_memory != others:
             text = phrase("violations.transaction-state-differs", node_id=node_id, transactional_id=transactional_id, partition=partition)
             return Breach(text, f"log: {others}", f"live: {in_memory}")

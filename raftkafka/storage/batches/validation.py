@@ -228,7 +228,8 @@ def _check_records(plain: bytes, header: BatchHeader, config: LogConfig, *, wall
 def _timestamp_error(timestamp: int, index: int, config: LogConfig, wall_ms: int, *, sets_append_time: bool) -> str | None:
     """Returns the error message for an invalid record timestamp, or None if it is valid."""
     if not config.uses_append_time and timestamp != NO_TIMESTAMP:
-        earliest, latest = wall_ms - config.message_timestamp_before_max_ms, wall_ms + config.message_timestamp_after_max_ms
+        earliest = wall_ms - config.message_timestamp_before_max_ms
+        latest = wall_ms + config.message_timestamp_after_max_ms
         if earliest <= timestamp <= latest:
             return None
         return (

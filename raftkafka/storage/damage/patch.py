@@ -109,7 +109,10 @@ class PatchedSegment:
 
     def writing(self) -> Generator[int, None, None]:
         """Writes the copy in steps, and scans it. Raises `DiskError`."""
-        patch, hole, old, epochs = self._patch, self._patch.hole, self._old, self._log.epochs
+        patch = self._patch
+        hole = self._patch.hole
+        old = self._old
+        epochs = self._log.epochs
         is_complete = patch.start_offset <= max(hole.start_offset, self._log.log_start_offset) and patch.end_offset == hole.end_offset
         if not is_complete or hole.later_batches:
             yield from saving_bytes(self._disk, old, position=hole.position, end_position=hole.end_position)

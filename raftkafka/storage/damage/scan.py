@@ -208,7 +208,9 @@ class SegmentScanner:
         inside = position - self._chunk_position
         if length and (inside < 0 or inside + length > len(self._chunk)):
             wanted = min(max(length, CHUNK_BYTES), self._segment.size_bytes - position)
-            self._chunk, self._chunk_position, inside = self._segment.read_bytes(position, wanted), position, 0
+            self._chunk = self._segment.read_bytes(position, wanted)
+            self._chunk_position = position
+            inside = 0
         return memoryview(self._chunk)[inside : inside + length]
 
 

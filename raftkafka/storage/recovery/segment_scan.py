@@ -129,7 +129,8 @@ class _Indexes:
         if resume:
             self._bytes_since_entry = segment.size_bytes - segment.offset_index.last_position()
             self._written_up_to = segment.size_bytes
-            self._max_timestamp, self._max_timestamp_offset = segment.max_timestamp, segment.max_timestamp_offset
+            self._max_timestamp = segment.max_timestamp
+            self._max_timestamp_offset = segment.max_timestamp_offset
             return
         segment.offset_index.clear()
         segment.time_index.clear()

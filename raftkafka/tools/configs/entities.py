@@ -12,8 +12,14 @@ import attrs
 
 from raftkafka.tools.command_line.options import Options
 
-TOPICS, CLIENTS, USERS, BROKERS, IPS = "topics", "clients", "users", "brokers", "ips"
-CLIENT_METRICS, GROUPS, BROKER_LOGGERS = "client-metrics", "groups", "broker-loggers"
+TOPICS = "topics"
+CLIENTS = "clients"
+USERS = "users"
+BROKERS = "brokers"
+IPS = "ips"
+CLIENT_METRICS = "client-metrics"
+GROUPS = "groups"
+BROKER_LOGGERS = "broker-loggers"
 
 ENTITY_TYPES = (TOPICS, CLIENTS, USERS, BROKERS, IPS, CLIENT_METRICS, GROUPS, BROKER_LOGGERS)
 

@@ -81,7 +81,8 @@ def main(arguments: Sequence[str]) -> int:
     if options.has("messages") == options.has("num-records"):
         raise UsageError("Exactly one of the following arguments is required: [messages], [num-records]")
     wanted = options.number("num-records" if options.has("num-records") else "messages", bits=64) or 0
-    settings, topic = perf_settings(options, options.text("group") or DEFAULT_GROUP, _DEFAULTS), options.required("topic")
+    settings = perf_settings(options, options.text("group") or DEFAULT_GROUP, _DEFAULTS)
+    topic = options.required("topic")
     show_time = date_format(options.required("date-format"))
     if not options.has("hide-header"):
         print("start.time, end.time, data.consumed.in.MB, MB.sec, nMsg.sec, data.consumed.in.nMsg, fetch.time.ms")
@@ -109,7 +110,8 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def _consume(consumers: Sequence[_Consumer], wanted: int, options: Options) -> None:
-    timeout_ms, interval_s = options.number("timeout", bits=64) or 0, (options.number("reporting-interval", bits=64) or 0) / 1000
+    timeout_ms = options.number("timeout", bits=64) or 0
+    interval_s = (options.number("reporting-interval", bits=64) or 0) / 1000
     if interval_s <= 0:
         raise ToolError("Reporting interval must be greater than 0.")
     last_received = last_report = time.time()

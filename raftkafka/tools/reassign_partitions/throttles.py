@@ -17,9 +17,11 @@ from raftkafka.tools.java.errors import raise_for_error, response_error
 from raftkafka.tools.java.order import in_hash_map_order, integer_hash, string_hash
 from raftkafka.tools.reassign_partitions.cluster_state import Reassignment, live_brokers
 
-_LEADER_RATE, _FOLLOWER_RATE = "leader.replication.throttled.rate", "follower.replication.throttled.rate"
+_LEADER_RATE = "leader.replication.throttled.rate"
+_FOLLOWER_RATE = "follower.replication.throttled.rate"
 _LOG_DIRS_RATE = "replica.alter.log.dirs.io.max.bytes.per.second"
-_LEADER_REPLICAS, _FOLLOWER_REPLICAS = "leader.replication.throttled.replicas", "follower.replication.throttled.replicas"
+_LEADER_REPLICAS = "leader.replication.throttled.replicas"
+_FOLLOWER_REPLICAS = "follower.replication.throttled.replicas"
 _TOPIC, _BROKER = 2, 4
 _SET, _DELETE = 0, 1
 

@@ -90,14 +90,18 @@ async def force_terminate(cluster: ClusterClient, transactional_id: str) -> None
 
 async def _marker(cluster: ClusterClient, spec: AbortSpec) -> WritableTxnMarker:
     """Builds the marker. A producer without an earlier marker has coordinator epoch -1, which becomes 0, the lowest valid epoch."""
-    producer_id, producer_epoch, coordinator_epoch = spec.producer_id, spec.producer_epoch, spec.coordinator_epoch
+    producer_id = spec.producer_id
+    producer_epoch = spec.producer_epoch
+    coordinator_epoch = spec.coordinator_epoch
     if spec.start_offset is not None:
         with on_failure(f"Failed to validate producer state for partition {spec.partition}"):
             producers = (await producers_of(cluster, [spec.partition]))[spec.partition]
         found = next((each for each in producers if 0 <= each.current_txn_start_offset == spec.start_offset), None)
         if found is None:
             raise ToolError(f"Could not find any open transactions starting at offset {spec.start_offset} on partition {spec.partition}")
-        producer_id, producer_epoch, coordinator_epoch = found.producer_id, found.producer_epoch, found.coordinator_epoch
+        producer_id = found.producer_id
+        producer_epoch = found.producer_epoch
+        coordinator_epoch = found.coordinator_epoch
     return WritableTxnMarker(
         producer_id=producer_id,
         producer_epoch=producer_epoch,

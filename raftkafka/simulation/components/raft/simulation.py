@@ -156,7 +156,10 @@ class Simulation:
             config=self.config,
             rng=random.Random(self.rng.random()),
         )
-        node.values, node.applied, node.applied_epoch, node.snapshot_at = [], 0, 0, 0
+        node.values = []
+        node.applied = 0
+        node.applied_epoch = 0
+        node.snapshot_at = 0
         if self.swarm.wipes:
             for contact in self.nodes:
                 if contact != node.node_id:
@@ -224,7 +227,9 @@ class Simulation:
                 self.log(f"{node.node_id} committed below {entries[-1].offset + 1}")
             case SnapshotLoaded(end_offset=end_offset, epoch=epoch, data=data):
                 node.values = msgpack.unpackb(data)
-                node.applied, node.applied_epoch, node.snapshot_at = end_offset, epoch, end_offset
+                node.applied = end_offset
+                node.applied_epoch = epoch
+                node.snapshot_at = end_offset
                 committed = [e.data for e in self.invariants.committed[:end_offset] if e.kind is EntryKind.DATA]
                 require(node.values == committed, f"Q8: the snapshot of node {node.node_id} differs from what was committed")
                 self.log(f"{node.node_id} loaded the snapshot at {end_offset}")

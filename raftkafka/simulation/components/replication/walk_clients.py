@@ -239,7 +239,8 @@ class Clients:
     def share_fetch(self, broker: Broker, key: PartitionKey) -> None:
         number = self._rng.randrange(3)
         member = self._members.setdefault((broker, key, number), Member(f"member-{next(self._numbers)}"))
-        entries, kind = self._take_acquired(member) if self._rng.random() < 0.2 else [], AcknowledgeType.ACCEPT
+        entries = self._take_acquired(member) if self._rng.random() < 0.2 else []
+        kind = AcknowledgeType.ACCEPT
 
         def check(response: share_fetch.ShareFetchResponse) -> None:
             for result in (result for topic in response.responses for result in topic.partitions):

@@ -277,7 +277,9 @@ class Broker:
             yield Change.ISR_CHANGE
 
     def _observe_replica(self, partition: Partition) -> None:
-        key, log, high_watermark = partition.key, partition.log, partition.high_watermark
+        key = partition.key
+        log = partition.log
+        high_watermark = partition.high_watermark
         history = self.world.histories[key]
         if partition.leader is not None:
             history.leads(self.node_id, partition.leader.epoch)
@@ -343,7 +345,9 @@ class Broker:
 
     def _record(self, log: PartitionLog, method: str, argument: Any, old_start: int, old_end: int) -> Change | None:
         """Applies the effect of a call to the history, and returns the change, if the call has caused one."""
-        history, node_id, partition = self.world.histories[log.key], self.node_id, self.node.manager.partition(log.key)
+        history = self.world.histories[log.key]
+        node_id = self.node_id
+        partition = self.node.manager.partition(log.key)
         start, end = log.log_start_offset, log.log_end_offset
         if partition is None or (method != "swap_in" and (start, end) == (old_start, old_end)):
             return None

@@ -55,7 +55,8 @@ class Deleter:
         leader = await self._metadata.find_leader(topic_partition)
         if leader is None:
             return
-        start_offset, end_offset = await self._bound(topic_partition, leader, EARLIEST), await self._bound(topic_partition, leader, LATEST)
+        start_offset = await self._bound(topic_partition, leader, EARLIEST)
+        end_offset = await self._bound(topic_partition, leader, LATEST)
         if start_offset is None or end_offset is None or end_offset <= start_offset:
             return
         rng = self._client.rng

@@ -269,7 +269,8 @@ class Fetcher:
             if sent is not None:
                 values, max_timestamp = sent
                 if header.max_timestamp != max_timestamp:
-                    where, times = partition_name(position.topic_partition), {"header": header.max_timestamp, "records": max_timestamp}
+                    where = partition_name(position.topic_partition)
+                    times = {"header": header.max_timestamp, "records": max_timestamp}
                     self._problem(phrase("violations.wrong-max-timestamp", where=where, offset=header.base_offset, **times))
             else:
                 values = values_in(data, at)

@@ -22,7 +22,11 @@ from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording, error_name
 
-LATEST, EARLIEST, MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED = -1, -2, -3, -4, -5
+LATEST = -1
+EARLIEST = -2
+MAX_TIMESTAMP = -3
+EARLIEST_LOCAL = -4
+LATEST_TIERED = -5
 SPECIAL_TIMESTAMPS = (LATEST, EARLIEST, MAX_TIMESTAMP, MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED)
 VERSIONS = (1, 2, 4, 5, 6, 7, 8, 9, 10)
 FIRST_VERSION_WITH_ALL_LOOKUPS = 9

@@ -33,7 +33,10 @@ JOIN, LEAVE = 0, -1
 OPEN_SESSION, CLOSE_SESSION = 0, -1
 MAX_WAIT_MS = 100
 MAX_BYTES = 65_536
-ACCEPT, RELEASE, REJECT, RENEW = 1, 2, 3, 4
+ACCEPT = 1
+RELEASE = 2
+REJECT = 3
+RENEW = 4
 FINAL = (ACCEPT, REJECT)
 CERTAIN_SHARE = 0.99
 """The fraction of a lock's duration that the member relies on, because broker clocks drift."""

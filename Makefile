@@ -205,6 +205,8 @@ references: $(VENV)/.dev ## update the reference pages that come from the code
 	@$(PY) -m scripts.references
 	@$(PY) -m tests.project.test_compatibility
 	@$(PY) -m tests.project.test_configuration_page
+	@$(PY) -m tests.project.test_search_page
+	@$(PY) -m tests.controller.balance_example
 
 .PHONY: test test-rest test-sweeps test-all computing-tests waiting-tests rest-computing rest-waiting rest-java
 .PHONY: check format lint types linux-types layers fast-tests fast-tests-of-the-rest coverage bench

@@ -62,7 +62,7 @@ def test_config_rejects_an_unknown_rule() -> None:
 
 
 def test_rules_page_is_up_to_date() -> None:
-    assert (ROOT / "docs" / "learn" / "rules.md").read_text() == rules_document(), "run `raftkafka rules --markdown > docs/learn/rules.md`"
+    assert (ROOT / "docs" / "learn" / "rules.md").read_text() == rules_document(), "Run: make references"
 
 
 def test_rules_command_lists_rules_shows_one_and_rejects_unknown_names() -> None:

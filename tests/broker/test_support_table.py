@@ -10,7 +10,7 @@ PAGE = Path(__file__).parents[2] / "docs" / "reference" / "protocol.md"
 
 
 def test_the_page_shows_the_generated_support_table() -> None:
-    assert support_table() in PAGE.read_text(), f"{PAGE} is out of date: replace its table with the output of `raftkafka apis`"
+    assert support_table() in PAGE.read_text(), f"{PAGE} is out of date. Run: make references"
 
 
 def test_every_missing_part_is_named_in_the_table() -> None:

@@ -6,4 +6,4 @@ from tests.controller.balance_example import PAGE, example, page_with
 
 
 def test_worked_example_matches_the_planner() -> None:
-    assert PAGE.read_text() == page_with(example()), "write it with `python -m tests.controller.balance_example`"
+    assert PAGE.read_text() == page_with(example()), "Run: make references"

@@ -1,4 +1,4 @@
-"""The tables on the search's page come from the code. `python -m tests.project.test_search_page` rewrites them."""
+"""The tables on the search's page come from the code. `make references` rewrites them."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def updated(page: str) -> str:
 
 def test_page_lists_the_release_events_and_the_exclusions() -> None:
     page = PAGE.read_text(encoding="utf-8")
-    assert page == updated(page), "run: python -m tests.project.test_search_page"
+    assert page == updated(page), "Run: make references"
 
 
 if __name__ == "__main__":

@@ -90,7 +90,7 @@ def pids_of(printed: Mapping[str, Any]) -> list[int]:
 @pytest.mark.slow
 def test_openapi_file_describes_exactly_the_routes() -> None:
     text = OPENAPI_FILE.read_text()
-    assert text == document_text(), "run: python -m raftkafka.testing.http_api.openapi > docs/testing/openapi.json"
+    assert text == document_text(), "Run: make references"
     described = {(method.upper(), path) for path, methods in json.loads(text)["paths"].items() for method in methods}
     served = {(method, route.path) for route in routes(Session(Cluster())) for method in route.methods or () if method != "HEAD"}
     assert served == described | {("GET", "/openapi.json")}

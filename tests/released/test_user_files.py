@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 import tarfile
 import tomllib
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from pathlib import Path
 
 import attrs
@@ -23,6 +23,7 @@ from raftkafka.faults.kinds import Runtime, kinds_of
 from raftkafka.simulation.profiles import load_profile
 from raftkafka.teaching.course import course, lessons_in
 from raftkafka.teaching.director import play, run_of
+from raftkafka.teaching.expressions import PLACEHOLDER
 from raftkafka.teaching.labs.catalog import Lab, lab_of, load_exercises, load_labs
 from raftkafka.teaching.labs.grader import check
 from raftkafka.teaching.labs.product_use import find_product_use
@@ -107,10 +108,10 @@ def test_lessons_load(folder: Folder, release: str) -> None:
 @pytest.mark.long
 @since("0.3.0")  # The first release that plays a lecturer's lessons.
 def test_lessons_play(folder: Folder, release: str) -> None:
-    current = [without_places(part) for lesson in course() for part in lesson.parts]
+    current = [essence_of(part) for lesson in course() for part in lesson.parts]
     for lesson in lessons_in(folder(release, "lessons")):
         for part in lesson.parts:
-            if without_places(part) not in current:  # tests/teaching plays the others.
+            if essence_of(part) not in current:  # tests/teaching plays the others.
                 play(part)
 
 
@@ -154,7 +155,18 @@ def fault_lines(path: Path) -> list[str]:
     return [line for line in lines if line[:1].isdigit()]
 
 
-def without_places(part: Part) -> Part:
-    """Returns a run without the file names and line numbers of its instructions, so that it equals its copy in another file."""
-    steps = [attrs.evolve(step, instructions=tuple(attrs.evolve(each, place="") for each in step.instructions)) for step in part.steps]
-    return attrs.evolve(part, steps=tuple(steps))
+def essence_of(part: Part) -> object:
+    """Returns everything that decides whether a run plays: its script, its instructions, its outcome and the expressions in its texts.
+
+    The wording and the line numbers are left out, because most runs of a release differ from the current ones only in these.
+    """
+    steps = []
+    for step in part.steps:
+        before = expressions_in(step.prediction.question, *step.prediction.choices) if step.prediction is not None else set()
+        instructions = [(each.verb, each.argument) for each in step.instructions]
+        steps.append((before, instructions, expressions_in(step.caption, step.text)))
+    return part.script, steps, part.end, expressions_in(part.closing)
+
+
+def expressions_in(*texts: Mapping[str, str]) -> set[str]:
+    return {found[1].strip() for text in texts for translation in text.values() for found in PLACEHOLDER.finditer(translation)}

@@ -205,6 +205,8 @@ references: $(VENV)/.dev ## update the reference pages that come from the code
 	@$(PY) -m scripts.references
 	@$(PY) -m tests.project.test_compatibility
 	@$(PY) -m tests.project.test_configuration_page
+	@$(PY) -m tests.project.test_search_page
+	@$(PY) -m tests.controller.balance_example
 
 .PHONY: test test-rest test-sweeps test-all computing-tests waiting-tests rest-computing rest-waiting rest-java
 .PHONY: check format lint types linux-types layers fast-tests fast-tests-of-the-rest coverage bench
@@ -309,7 +311,7 @@ test-lowest: $(VENV)/.dev ## test with the lowest allowed dependency versions | 
 
 .PHONY: chaos-applications chaos-examples chaos-clients
 chaos-applications: $(VENV)/.dev ## test chaos runs on applications with known bugs | SEED=1,2,3
-	@$(PY) -m tests.applications.suite $(call option,SEED,--seeds)
+	@$(PY) -m tests.jepsen_like.buggy_services.suite $(call option,SEED,--seeds)
 
 .PHONY: test-grader
 test-grader: $(VENV)/.dev ## test the projects' grader on designs, bugs and mutants | PROJECT=raft

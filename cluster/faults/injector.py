@@ -30,7 +30,7 @@ from raftkafka.faults.parser import Fault
 
 if TYPE_CHECKING:  # imported on first use, because a command that only sends a signal should start quickly
     from raftkafka.client.cluster import ClusterClient
-    from raftkafka.cluster.snapshot import ClusterView
+    from raftkafka.cluster.view import ClusterView
 
 T = TypeVar("T")
 
@@ -195,7 +195,7 @@ class Injector:
     def view(self) -> ClusterView:
         """Returns the most up-to-date view of the cluster. Raises `ClusterError` if no node responds."""
         from raftkafka.cluster.faults import queries
-        from raftkafka.cluster.snapshot import best_view
+        from raftkafka.cluster.view import best_view
 
         view = best_view(queries.views_of(self.responsive_nodes()))
         if view is None:
@@ -275,7 +275,8 @@ class Injector:
         """Puts the combined conditions into force. A node starts last, so that it finds its fault file up to date."""
         # A lasting effect that `cluster heal` has removed must not come back.
         lasting = [fault.lasting for fault in self._unfinished if fault.entry is None or fault.entry.path.exists()]
-        before, after = self.conditions, combined([self._lasting, *lasting, *(fault.conditions for fault in self._faults)])
+        before = self.conditions
+        after = combined([self._lasting, *lasting, *(fault.conditions for fault in self._faults)])
         after = attrs.evolve(after, paused=after.paused - after.down)
         self.nodes.signal(sorted(before.paused - after.paused - after.down), signal.SIGCONT)  # A node that is killed must not run first.
         self.nodes.signal(sorted(after.paused - before.paused), signal.SIGSTOP)
@@ -319,7 +320,7 @@ class Injector:
     def _serving(self) -> set[int]:
         """A node's own view and the controller's view must agree, because a paused or isolated node does not know that it was fenced."""
         from raftkafka.cluster.faults import queries
-        from raftkafka.cluster.snapshot import best_view
+        from raftkafka.cluster.view import best_view
 
         views = queries.views_of(self.responsive_nodes())
         best = best_view(views)

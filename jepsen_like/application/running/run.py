@@ -63,9 +63,9 @@ from jepsen_like.chaos.reporting.progress import ProgressLine
 from jepsen_like.chaos.steps import HEALTHY_TIMEOUT_S, interrupts, keep_logs, report_directory, start_nodes
 from jepsen_like.chaos.systems import version_of
 from raftkafka.base.printable import printable
-from raftkafka.cluster.advertising import ALL_INTERFACES
 from raftkafka.cluster.faults.plans import Step
 from raftkafka.cluster.layout import ClusterError
+from raftkafka.cluster.network.advertising import ALL_INTERFACES
 from raftkafka.cluster.waiting import poll_until
 from raftkafka.faults.kinds import KINDS, Runtime
 from raftkafka.operating_system import raise_open_file_limit
@@ -316,14 +316,14 @@ class _Run:
                 Search(self._application, options, self.cluster, runner, watch=self._watch, flow=self._flow).run()
 
     def _heal(self, schedule: FaultSchedule) -> None:
-        def is_healthy() -> bool:
+        def poll_health() -> bool:
             self._watch.poll()  # notes when the application exits
             return self.cluster.is_healthy()
 
         self._watch.say("Ending all faults, and waiting until every replica is in sync.")
         try:
             schedule.heal()
-            if poll_until(is_healthy, timeout_s=HEALTHY_TIMEOUT_S, interval_s=0.1):
+            if poll_until(poll_health, timeout_s=HEALTHY_TIMEOUT_S, interval_s=0.1):
                 self._watch.course.healed_s = self._early_end.healthy_s if self._early_end else time.time()
             else:
                 self.ending.doubts.append(f"The cluster did not recover within {HEALTHY_TIMEOUT_S:.0f} s of the last fault.")

@@ -1,4 +1,4 @@
-"""Runs each piece of advice in its real client library or framework. docs/chaos/advice.md describes the method.
+"""Runs each piece of advice in its real client library or framework. docs/internals/client-tests.md describes the method.
 
 - `trials`: for each remedy, the faults and the effect that the advice must have. A trial is the same for all libraries.
 - `drivers/`: for each library, a small program that does the trials' jobs with the settings that it is given.

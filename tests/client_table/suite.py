@@ -2,7 +2,7 @@
 
     python -m tests.client_table.suite [--seeds 1,2,3] [--jobs N] [--only buggy|fixed|current] [--output DIR] [NAME ...]
 
-`cases.py` lists the bugs and the versions, and docs/chaos/clients.md describes the method.
+`cases.py` lists the bugs and the versions, and docs/internals/client-tests.md describes the method.
 """
 
 from __future__ import annotations

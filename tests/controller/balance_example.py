@@ -1,4 +1,4 @@
-"""Computes the worked example in docs/operate/balancing.md. `python -m tests.controller.balance_example` writes it to that page."""
+"""Computes the worked example in docs/internals/balancer.md. `python -m tests.controller.balance_example` writes it to that page."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from raftkafka.base.ids import NodeId, PartitionKey, TopicId
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.balancing.load_balance import BalanceLimits, LoadedPartition, PartitionLoad, broker_loads, plan_leaders
 
-PAGE = Path(__file__).parents[2] / "docs" / "operate" / "balancing.md"
+PAGE = Path(__file__).parents[2] / "docs" / "internals" / "balancer.md"
 BEGIN, END = "<!-- example -->\n", "<!-- end of example -->\n"
 MB = 1_000_000.0
 BROKERS = (NodeId(1), NodeId(2), NodeId(3))

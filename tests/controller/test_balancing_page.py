@@ -1,4 +1,4 @@
-"""Checks the example in docs/operate/balancing.md against the planner."""
+"""Checks the example in docs/internals/balancer.md against the planner."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Emulates macOS on Linux, in every Python process that a command starts. See docs/get-started/platforms.md.
+"""Emulates macOS on Linux, in every Python process that a command starts. See docs/internals/macos.md.
 
     python -m tests.macos make cluster
 

@@ -1,4 +1,4 @@
-"""Every difference from Apache Kafka in the reference page has a reason and names a test that exists."""
+"""Every difference from Apache Kafka in the reference page has a reason and links to a test that exists."""
 
 from __future__ import annotations
 
@@ -7,6 +7,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+
+from scripts.manual.definitions import line_of_definition
 
 ROOT = Path(__file__).parents[2]
 PAGE = ROOT / "docs" / "reference" / "differences.md"
@@ -24,17 +26,17 @@ def errors_in(row: str) -> Iterator[str]:
         yield f"{row}: a row needs both behaviours, a reason and a test"
         return
     for test in cells[-1].split(", "):
-        if not exists(test.strip("`")):
+        if not exists(test):
             yield f"{test}: there is no such test"
 
 
-def exists(test: str) -> bool:
-    """Returns whether a pytest node id names a test function or method."""
-    path, *names = test.split("::")
-    if not names or not names[-1].startswith("test_") or not (ROOT / path).is_file():
+def exists(link: str) -> bool:
+    """Returns whether a Markdown link leads to a test function or method."""
+    parts = re.fullmatch(r"\[test\]\((?P<path>[^#]+)#(?P<name>test_\w+)\)", link)
+    if parts is None:
         return False
-    source = (ROOT / path).read_text(encoding="utf-8")
-    return all(re.search(rf"(?m)^{'    ' * depth}(class|def|async def) {name}\b", source) for depth, name in enumerate(names))
+    path = PAGE.parent / parts["path"]
+    return path.is_file() and line_of_definition(path, parts["name"]) is not None
 
 
 def test_every_row_has_a_reason_and_names_a_test_that_exists() -> None:
@@ -47,10 +49,10 @@ def test_every_row_has_a_reason_and_names_a_test_that_exists() -> None:
     [
         "",
         "none yet",
-        "`tests/project/test_differences.py`",
-        "`tests/project/test_differences.py::rows`",
-        "`tests/project/test_differences.py::test_every_row`",
-        "`tests/project/test_missing.py::test_row_without_a_test_is_detected`",
+        "[test](../../tests/project/test_differences.py)",
+        "[test](../../tests/project/test_differences.py#rows)",
+        "[test](../../tests/project/test_differences.py#test_every_row)",
+        "[test](../../tests/project/test_missing.py#test_row_without_a_test_is_detected)",
     ],
 )
 def test_row_without_a_test_is_detected(test: str) -> None:

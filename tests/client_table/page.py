@@ -5,7 +5,7 @@ python -m tests.client_table.page [FOLDER ...]
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 import click
@@ -22,20 +22,28 @@ _NO_RECOVERY = "stopped-working"
 
 
 def table(reports: Sequence[Report]) -> str:
-    """Returns a row for each library, and for each further mode that has a report. Runs with other versions or options do not count."""
-    rows: dict[Client, list[Report]] = {}
+    """Returns a table for the plain mode, and for each further mode that has a report. Runs with other versions or options do not count."""
+    modes: dict[str, dict[Client, list[Report]]] = {}
     for library in LIBRARIES.values():
         for mode in library.modes:
             client = Client(library.name, library.current, mode)
             own_reports = [report for report in reports if report.client == client]
             if own_reports or mode == library.modes[0]:
-                rows[client] = own_reports
-    kinds = _fault_kinds([report for own_reports in rows.values() for report in own_reports])
-    header = ["library", "version", "mode", "runs", "result", *(f"`{kind}`" for kind in kinds)]
-    lines = [header, ["---"] * 3 + ["---:", "---"] + ["---:"] * len(kinds)]
-    for client, own_reports in rows.items():
-        recoveries = [_recovery(own_reports, kind) for kind in kinds]
-        lines.append([client.library, client.version, client.mode, str(len(own_reports)), _result(own_reports), *recoveries])
+                modes.setdefault(mode, {})[client] = own_reports
+    return "\n\n".join(_table_of_mode(mode, columns) for mode, columns in modes.items())
+
+
+def _table_of_mode(mode: str, columns: Mapping[Client, Sequence[Report]]) -> str:
+    """Returns a column for each library and a row for each fault, because a column for each fault would not fit on a screen."""
+    kinds = _fault_kinds([report for reports in columns.values() for report in reports])
+    lines = [
+        [f"mode `{mode}`", *(client.library for client in columns)],
+        ["---"] + ["---:"] * len(columns),
+        ["version", *(client.version for client in columns)],
+        ["runs", *(str(len(reports)) for reports in columns.values())],
+        ["result", *(_result(reports) for reports in columns.values())],
+        *([f"`{kind}`", *(_recovery(reports, kind) for reports in columns.values())] for kind in kinds),
+    ]
     return "\n".join(f"| {' | '.join(cells)} |" for cells in lines)
 
 

@@ -34,9 +34,10 @@ def write_report(
     write_label(folder, client, seed)
 
 
-def row(folder: Path, first_cell: str) -> list[str]:
+def column(folder: Path, first_cell: str) -> list[str]:
     rows = [line.strip("| ").split(" | ") for line in table(find_reports([folder])).splitlines()]
-    return next(cells[3:] for cells in rows if cells[0] == first_cell)
+    position = rows[0].index(first_cell)
+    return [cells[position] for cells in rows[3:]]
 
 
 def outcome(client: Client, seed: int, result: str, *errors: str, is_confirmed: bool = False) -> Outcome:
@@ -100,9 +101,9 @@ def test_table_has_the_longest_recovery_of_the_last_run_of_each_seed(tmp_path: P
     write_report(tmp_path / "2", [fault("inject-error", None), fault("kill", 1.0), fault("pause", 30.04)])
     write_report(tmp_path / "3", [fault("kill", 2.5)], seed=2)
     write_report(tmp_path / "4", [fault("isolate", 99.0)], client=Client("sarama", "1.30.1"))
-    assert row(tmp_path, "library") == ["runs", "result", "`kill`", "`pause`"]
-    assert row(tmp_path, "sarama") == ["2", "passed", "2.5 s", "30.0 s"]
-    assert row(tmp_path, "java") == ["0", "not run", "-", "-"]
+    assert column(tmp_path, "mode `plain`") == ["runs", "result", "`kill`", "`pause`"]
+    assert column(tmp_path, "sarama") == ["2", "passed", "2.5 s", "30.0 s"]
+    assert column(tmp_path, "java") == ["0", "not run", "-", "-"]
 
 
 @pytest.mark.parametrize("symptom", [None, "none", "not-tested", "exited", "stalled"])
@@ -111,7 +112,14 @@ def test_table_states_a_failure_only_after_the_same_symptom_on_apache_kafka(tmp_
     if symptom:
         Confirmation(system="Apache Kafka", faults=["kill n1"], symptom=symptom, details=[]).write(tmp_path)
     expected = ["failed: `stopped-working`", "no recovery"] if symptom == "stalled" else ["not confirmed", "not confirmed"]
-    assert row(tmp_path, "sarama") == ["1", *expected]
+    assert column(tmp_path, "sarama") == ["1", *expected]
+
+
+def test_each_further_mode_has_a_table_of_its_own(tmp_path: Path) -> None:
+    write_report(tmp_path, [fault("kill", 1.0)], client=Client.parse("sarama:pipelined"))
+    plain, pipelined = table(find_reports([tmp_path])).split("\n\n")
+    assert "`kill`" not in plain
+    assert pipelined.startswith("| mode `pipelined` | sarama |\n") and pipelined.endswith("| `kill` | 1.0 s |")
 
 
 def test_only_the_table_of_the_page_is_replaced() -> None:

@@ -24,6 +24,10 @@ SMALL_REPOSITORY = {
     "[`vote`](../code/raft.py#vote) is in it.\n",
     "code/raft.py": "\nFIRST = 1\nMARKUP = '<script>'\ndef vote(): ...\n",
 }
+SMALL_LAPTOP = {"width": 1366, "height": 768}
+FIND_CUT_OFF_BLOCKS = """() => [...document.querySelectorAll("article pre, article .table-wrapper")]
+    .filter(block => block.scrollWidth > block.clientWidth + 1 || block.getBoundingClientRect().right > innerWidth)
+    .map(block => block.textContent.trim().slice(0, 40))"""
 
 
 def make_docs(root: Path, *variables: str) -> subprocess.CompletedProcess[str]:
@@ -118,3 +122,16 @@ def test_search_works_without_a_server(manual: Path) -> None:
         page.keyboard.press("Enter")
         page.locator("#search-results").get_by_role("link", name="Python test API").first.click()
         expect(page.locator("h1")).to_contain_text("Python test API")
+
+
+@pytest.mark.browser
+def test_no_code_and_no_table_is_cut_off_on_a_laptop(manual: Path) -> None:
+    """The pages of source files all have one layout, so one of them is enough."""
+    source_pages = sorted((manual / "source").rglob("*.py.html"))
+    pages = [path for path in sorted(manual.rglob("*.html")) if not path.is_relative_to(manual / "source")]
+    cut_off = []
+    with opened((manual / "index.html").as_uri(), size=SMALL_LAPTOP) as page:
+        for path in [*pages, source_pages[0]]:
+            page.goto(path.as_uri())
+            cut_off += [(path.name, text) for text in page.evaluate(FIND_CUT_OFF_BLOCKS)]
+    assert cut_off == []

@@ -10,7 +10,7 @@ Invariants
 - The cleanup removes only what the move set: its entry in the topic's throttled replicas, and the broker's rate if that is unchanged.
 - There is at most one marker. The reassignment, the throttle and the marker are written in one entry of the metadata log.
 
-Sources: KIP-455 (reassignment), KIP-73 (throttles); docs/operate/balancing.md.
+Sources: KIP-455 (reassignment), KIP-73 (throttles); docs/internals/balancer.md.
 """
 
 from __future__ import annotations

@@ -37,7 +37,7 @@ def live_leader_is_replaced(
     A leadership move therefore never leaves a partition without a leader.
 
     Hazard: a partition is unavailable although nothing has failed.
-    Source: KIP-460; docs/operate/balancing.md.
+    Source: KIP-460; docs/internals/balancer.md.
     """
     leader = brokers.get(before.leader)
     if after.leader != NO_NODE or leader is None or not leader.is_active or before.leader not in after.isr:
@@ -51,7 +51,7 @@ def move_cooldown(name: str, elapsed_ms: int, cooldown_ms: int) -> Breach | None
     that leadership for load again.
 
     Hazard: leadership oscillates, and clients must rediscover the leader each time.
-    Source: docs/operate/balancing.md.
+    Source: docs/internals/balancer.md.
     """
     if elapsed_ms >= cooldown_ms:
         return None
@@ -65,7 +65,7 @@ def rounds_are_bounded(node_id: NodeId, moves: int, most: int) -> Breach | None:
     """In one balancing round, the controller moves at most leader.rebalance.load.moves.max leaderships because of load.
 
     Hazard: a briefly inaccurate load measurement disrupts all clients at once.
-    Source: docs/operate/balancing.md.
+    Source: docs/internals/balancer.md.
     """
     return (
         Breach(phrase("violations.too-many-moves", node_id=node_id, moves=moves), f"at most {most}", str(moves)) if moves > most else None
@@ -77,7 +77,7 @@ def balance_converges(moves: int, most: int, idle_ms: int, wanted_ms: int) -> Br
     """If the load is steady and there are no faults, the balancer stops moving leaderships after a limited number of moves.
 
     Hazard: leadership keeps moving although the load does not change.
-    Source: docs/operate/balancing.md.
+    Source: docs/internals/balancer.md.
     """
     if moves > most:
         return Breach(phrase("violations.moves-under-steady-load", moves=moves), f"at most {most}", str(moves))

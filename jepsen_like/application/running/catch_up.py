@@ -65,7 +65,9 @@ class CatchUp:
 
     def _checked_s(self) -> float:
         """Returns the time up to which the run knows the application's progress. A limit that the user has set applies regardless."""
-        if self._flow is None or self._application.catch_up_s is not None:
+        outputs = self._application.outputs
+        has_commands = outputs is not None and bool(outputs.commands)
+        if self._flow is None or not has_commands or self._application.catch_up_s is not None:
             return time.time()
         return self._flow.read_s
 

@@ -26,7 +26,7 @@ Address = tuple[str, int]
 FIRST_PORTS = range(11_092, 22_000, 100)
 """A cluster that cannot have the default ports begins at one of these, which are below the ephemeral port range."""
 MAX_SHARES = 6
-"""The HTTP ports of nodes, 9404 to 9999, have six different hundreds digits."""
+"""Parallel test workers divide the ports by their hundreds digit. The nodes' HTTP ports, 9404 to 9999, have only six such digits."""
 _RELEASE_S = 0.5
 """A killed process closes its sockets a moment after it has left the process table."""
 _POLL_S = 0.02

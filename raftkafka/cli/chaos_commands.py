@@ -50,7 +50,7 @@ def _positive_seconds(_context: click.Context, _parameter: click.Parameter, seco
     type=click.FloatRange(min=1),
     metavar="SECONDS",
     help="The duration in seconds. Default: 120, or the length of --plan. With --run, it limits the leadership faults, which otherwise "
-    "take as long as they need, and --faults last for 30.",
+    "take as long as they need. With --run and --faults, the default is 30.",
 )
 @option(
     "--faults",

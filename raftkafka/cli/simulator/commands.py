@@ -212,7 +212,7 @@ def sim_coverage(seed: int, count: int | None, profile_name: str, processes: int
     )
 
 
-@click.command("sim-shrink", epilog=EXIT_CODES)
+@click.command("sim-shrink", epilog="Exit codes: 0 success, 2 bad input or a run that does not fail.")
 @seed_option
 @profile_option
 @break_option

@@ -34,6 +34,7 @@ from tests.labs.solutions import CORRECT, LABS
         "grader = print.__self__",
         "names = getattr(print, '__globals__')",
         "load = __builtins__['__imp' + 'ort__']",
+        "process = env.now.__closure__",
         "import gc",
         "import pickle\nf = pickle.loads(b'craftkafka\\n' or b'raftkafka.decisions')",
         "import sys\nsys.path.append('/lib/raftkafka/decisions')",

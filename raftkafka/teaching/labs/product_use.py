@@ -22,7 +22,9 @@ _MODULES = frozenset({"raftkafka", "builtins", "__main__", "ctypes", "gc", "insp
 """The product, and the modules that load other modules or reach the grader's objects."""
 _PARTLY_ALLOWED = ("sys", "importlib")
 _LOADERS = frozenset({"__import__", "import_module", "exec", "eval"})
-_INTERNALS = re.compile(r"__(?:builtins|globals|self|subclasses|count_step)__|_getframe|_current_frames|f_(?:back|globals|builtins)")
+_INTERNALS = re.compile(
+    r"__(?:builtins|closure|globals|self|subclasses|count_step)__|_getframe|_current_frames|f_(?:back|globals|builtins)"
+)
 
 
 def find_product_use(source: str) -> int | None:
@@ -41,14 +43,14 @@ def with_product_use_flagged(report: Report, source: str, language: str) -> Repo
     if line is None:
         return report
     code = re.split(r"\r\n?|\n", source)[line - 1].strip()[:200]
-    reason = printable_lines(say("labs.uses-product", language, line=line, code=code))
-    if report.case is not None:  # A single run has no score to withhold.
-        return Report(lab=report.lab, status=FLAGGED, summary=reason, text=paragraph(reason), case=report.case)
-    return flagged(report, reason, language)
+    return flagged(report, say("labs.uses-product", language, line=line, code=code), language)
 
 
 def flagged(report: Report, reason: str, language: str) -> Report:
     """Returns a report without points. It states the score of the checks, so that a lecturer who disagrees can restore it."""
+    if report.case is not None:  # A single run has no score to withhold.
+        reason = printable_lines(reason)
+        return Report(lab=report.lab, status=FLAGGED, summary=reason, text=paragraph(reason), case=report.case)
     summary = printable_lines(f"{reason} {say('labs.flagged-score', language, score=report.score)}")
     text = f"{paragraph(summary)}\n\n{say('labs.score', language, score=0)}"
     return Report(lab=report.lab, status=FLAGGED, summary=summary, text=text)

@@ -15,11 +15,14 @@ import traceback
 import types
 from collections.abc import Callable, Iterable, Sequence
 from contextvars import ContextVar
+from functools import partial
 from typing import Any
 
 from raftkafka.base.texts import phrase, translate
 from raftkafka.teaching.labs.calls import Call, parameters_of
 from raftkafka.teaching.labs.contracts import CONTRACTS
+from raftkafka.teaching.labs.sharing.channels import Channels
+from raftkafka.teaching.labs.sharing.libraries import Libraries, PrivateState
 
 MAX_STEPS_PER_CALL = 1_000_000
 MAX_PRINTED_CHARS = 1_000
@@ -62,6 +65,8 @@ class StudentCode:
         self._lines = source.split("\n")
         self.steps = 0
         """The function calls and loop iterations of the latest call into the student's code."""
+        self.libraries = Libraries(source)
+        self.channels = Channels(self.running_line)
         try:
             self._code = compile(_with_step_counter(ast.parse(source, file_name)), file_name, "exec", dont_inherit=True)
         except (SyntaxError, ValueError, RecursionError, MemoryError) as error:
@@ -116,6 +121,32 @@ class StudentCode:
     def _place(self, line: int) -> str:
         text = self._lines[line - 1].strip() if 0 < line <= len(self._lines) else ""
         return f"{self._file_name}:{line}: {text[:200]}"
+
+
+class IsolatedCode:
+    """A student's file in one simulated process, which has its own global variables and its own state of the imported modules.
+
+    Use it only within `Libraries.watching`. Both methods raise `SolutionError`.
+    """
+
+    def __init__(self, code: StudentCode) -> None:
+        self._code = code
+        self._state = PrivateState(code.libraries)
+        self._state.call(code.channels.watch_process)
+        self._state.call(partial(ON_CALL.set, ON_CALL.get()))  # The process starts with an empty context.
+        self._module: types.ModuleType | None = None
+
+    def load(self) -> dict[str, Any]:
+        """Runs the file, and returns its global variables."""
+        defined: dict[str, Any] = self._state.call(lambda: self._code.load(__builtins__=self._state.builtins))
+        self._module = sys.modules[MODULE]
+        return defined
+
+    def call(self, action: Callable[[], object]) -> None:
+        """Calls into the student's code."""
+        if self._module is not None:
+            sys.modules[MODULE] = self._module  # Otherwise an import of this name would return the module of another process.
+        self._state.call(lambda: self._code.guarded(action))
 
 
 class Solution:

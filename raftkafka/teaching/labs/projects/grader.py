@@ -16,6 +16,7 @@ import attrs
 from raftkafka.base.printable import printable_lines
 from raftkafka.base.texts import phrase, say, translate
 from raftkafka.teaching.labs.contracts import PROGRESS, SAFETY
+from raftkafka.teaching.labs.product_use import flagged
 from raftkafka.teaching.labs.projects.checker import Finding
 from raftkafka.teaching.labs.projects.explanation import explanation_lines, viewer_data
 from raftkafka.teaching.labs.projects.project import Case, Project
@@ -66,9 +67,10 @@ def check_project(
     `seeds` is the number of random runs, and the budget of the search grows with it. With `case`, only the run of that name is played,
     whatever `stages` and `seeds` are.
     """
-    grading = _Grading(project, StudentCode(source, file_name), language)
+    code = StudentCode(source, file_name)
+    grading = _Grading(project, code, language)
     if case is not None:
-        return grading.single_run_report(case)
+        return _with_channel_flagged(grading.single_run_report(case), code, language)
     graded = stages or range(1, len(project.stages) + 1)
     rows: list[str] = []
     for number in graded:
@@ -76,7 +78,7 @@ def check_project(
             rows.append(row)
             on_progress(row)
     score = int(100 * grading.points / sum(project.stages[number - 1].points for number in graded))
-    return grading.report(rows, score, only_stages=stages)
+    return _with_channel_flagged(grading.report(rows, score, only_stages=stages), code, language)
 
 
 def first_failure(project: Project, source: str, *, seeds: int = DEFAULT_SEEDS) -> FirstFailure | None:
@@ -98,6 +100,13 @@ def first_failure(project: Project, source: str, *, seeds: int = DEFAULT_SEEDS) 
         if run.finding is not None:
             return FirstFailure(stage=trial.stage, case=trial.name, finding=run.finding)
     return None
+
+
+def _with_channel_flagged(report: Report, code: StudentCode, language: str) -> Report:
+    """Returns a report, or one with the status `flagged` if the nodes have used a file or a socket that the grader cannot isolate."""
+    if code.channels.first_use is None:
+        return report
+    return flagged(report, say("projects.uses-channel", language, place=" ".join(code.channels.first_use.split())), language)
 
 
 class _Grading:

@@ -1,7 +1,8 @@
 """Runs a student's class as the process of a simulated machine, and gives it its environment (`env` in the handouts).
 
 Invariants
-- Each process runs the student's file anew, so nodes share no variable, and only the disk survives a restart.
+- Each process runs the student's file anew and has its own state of the imported modules, so nodes share no variable, and only
+  the disk survives a restart.
 - The checker has seen the current disk before it sees a message, a response or a sync.
 """
 
@@ -29,7 +30,7 @@ from raftkafka.teaching.labs.projects.interface import (
 )
 from raftkafka.teaching.labs.projects.node import Node
 from raftkafka.teaching.labs.projects.recorder import Recorder
-from raftkafka.teaching.labs.solution import SolutionError, StudentCode, UsageError
+from raftkafka.teaching.labs.solution import IsolatedCode, SolutionError, StudentCode, UsageError
 
 NEVER_MS = 10**9
 LONG_TIMER_MS, POSTPONED_MS = 100, 1_500
@@ -89,6 +90,7 @@ class Process:
     def __init__(self, run: Surroundings, node: Node) -> None:
         self._run = run
         self._node = node
+        self._code = IsolatedCode(run.code)
         self._timers: dict[Hashable, tuple[int, bool]] = {}
         """The deadline of each timer, and whether it may still be postponed."""
         self._postponed: dict[Hashable, bool] = {}
@@ -102,7 +104,7 @@ class Process:
         run.checker.started(node, lost_power=self._lost_power)
         run.running = node.id
         try:
-            defined = run.code.load()
+            defined = self._code.load()
         except SolutionError as error:
             run.fail(node.id, error)
             return
@@ -181,7 +183,7 @@ class Process:
         if run.recorder is not None:
             action = run.recorder.stepping(self._node, action)
         try:
-            run.code.guarded(action)
+            self._code.call(action)
             run.count_work(iterations=run.code.steps)
             run.code.guarded(self._show_disk)
         except SolutionError as error:

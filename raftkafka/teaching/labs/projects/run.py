@@ -20,7 +20,7 @@ from raftkafka.simulation.network import NetworkSettings
 from raftkafka.simulation.world import World, WorldSettings
 from raftkafka.teaching.labs.contracts import PROGRESS, SAFETY
 from raftkafka.teaching.labs.projects.checker import Checker, Finding
-from raftkafka.teaching.labs.projects.interface import CLIENT, CONTROLLER, Host, Message, name_of, number_of
+from raftkafka.teaching.labs.projects.interface import CLIENT, CONTROLLER, Disk, Host, Message, name_of, number_of
 from raftkafka.teaching.labs.projects.node import Node
 from raftkafka.teaching.labs.projects.process import Process, Watcher, deliver
 from raftkafka.teaching.labs.projects.recorder import OUTPUT, Recorder
@@ -107,13 +107,18 @@ class ProjectRun:
         self.world.checks.append(self._stop_if_over)
 
     def play(self, case: Callable[[], None]) -> None:
-        """Runs a case until it returns or the checker has ended the run."""
+        """Runs a case until it returns or the checker has ended the run. The result is void if `Libraries.must_repeat_run`."""
         state = random.getstate()
         random.seed(self.world.seed)
         recorder = self.recorder
         OUTPUT.sink = None if recorder is None else lambda line: recorder.printed(self.running, line)
         try:
-            with contextlib.redirect_stdout(OUTPUT), contextlib.redirect_stderr(OUTPUT), contextlib.suppress(_Over):
+            with (
+                contextlib.redirect_stdout(OUTPUT),
+                contextlib.redirect_stderr(OUTPUT),
+                self.code.libraries.watching(Message, Disk, Process, OUTPUT),
+                contextlib.suppress(_Over),
+            ):
                 case()
         finally:
             random.setstate(state)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 import re
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 
 import attrs
 
@@ -94,11 +95,11 @@ class Trials:
             run, _ = self._schedule_player(trial.stage, records=records)(case, lambda player: None)
             return run
         node_count = case.node_count if isinstance(case, Case) else case.profile.node_count
-        run = ProjectRun(self._code, project.checker, stage=trial.stage, seed=trial.seed, node_count=node_count, records=records)
-        if isinstance(case, Case):
-            run.play(lambda: case.script(run))
-        else:
-            run.play(lambda: project.random_run(run, case.plan, case.profile.duration_ms, case.profile.workload.batches_per_second))
+        for run in self._attempts(stage=trial.stage, seed=trial.seed, node_count=node_count, records=records):
+            if isinstance(case, Case):
+                run.play(partial(case.script, run))
+            else:
+                run.play(partial(project.random_run, run, case.plan, case.profile.duration_ms, case.profile.workload.batches_per_second))
         return run
 
     def shrunk(self, trial: Trial, failed: ProjectRun) -> Trial:
@@ -117,12 +118,19 @@ class Trials:
 
         def play(schedule: Schedule, after_move: Callable[[Player], None]) -> tuple[ProjectRun, Player]:
             node_count = project.node_counts[schedule.seed % len(project.node_counts)]
-            run = ProjectRun(self._code, project.checker, stage=stage, seed=schedule.seed, node_count=node_count, records=records)
-            player = project.player(run, schedule)
-            run.play(lambda: player.play(after_move))
+            for run in self._attempts(stage=stage, seed=schedule.seed, node_count=node_count, records=records):
+                player = project.player(run, schedule)
+                run.play(partial(player.play, after_move))
             return run, player
 
         return play
+
+    def _attempts(self, *, stage: int, seed: int, node_count: int, records: bool) -> Iterator[ProjectRun]:
+        """Yields new runs for the caller to play, until the nodes of one have shared no state. That is nearly always the first."""
+        while True:
+            yield ProjectRun(self._code, self._project.checker, stage=stage, seed=seed, node_count=node_count, records=records)
+            if not self._code.libraries.must_repeat_run:
+                return
 
 
 def _schedule_trial(stage: int, schedule: Schedule) -> Trial:

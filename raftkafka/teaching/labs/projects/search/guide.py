@@ -86,13 +86,10 @@ class Guide:
 
     def _explore(self, schedule: Schedule, replayed_moves: int) -> ProjectRun:
         """Plays a schedule, and records the features that its new moves reach."""
-        played = 0
 
         def record(player: Player) -> None:
-            nonlocal played
-            played += 1
-            if played > replayed_moves:
-                way = attrs.evolve(schedule, moves=schedule.moves[:played])
+            if player.move_count > replayed_moves:
+                way = attrs.evolve(schedule, moves=schedule.moves[: player.move_count])
                 for aspect, value in player.situation().items():
                     self._reached(aspect, value, way, player.run.cost + 1)
                 for signature in player.observer.signatures:

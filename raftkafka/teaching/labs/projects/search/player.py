@@ -40,7 +40,7 @@ class Player:
         self.observer = Observer(run.checker)
         self.down: dict[int, Fault] = {}
         """The nodes that are crashed or paused."""
-        self._move_count = 0
+        self.move_count = 0
         self._loss_share = 0.0
         self._loss_rng = random.Random(0)
         self._holds: list[tuple[int, Callable[[], None]]] = []
@@ -78,8 +78,8 @@ class Player:
             self.measure_batches()
             return
         for move in self.schedule.moves:
-            self._move_count += 1
-            self._end_holds(self._move_count)
+            self.move_count += 1
+            self._end_holds(self.move_count)
             self._choose_losses(random.Random(f"losses/{move}"))
             self.make_move(random.Random(move))
             after_move(self)
@@ -130,7 +130,7 @@ class Player:
         self.run.note_network("search-holds", messages=messages)
         self.run.world.network.holds.add(hold)
         self.observer.listeners.append(release_after_event)
-        self._holds.append((self._move_count + HOLD_MOVES, release))
+        self._holds.append((self.move_count + HOLD_MOVES, release))
 
     @property
     def is_lossy(self) -> bool:
@@ -153,7 +153,7 @@ class Player:
 
     def end_faults_on(self, node_ids: Iterable[int]) -> None:
         """Prepares a check of progress: revives these nodes, ends the holds and losses, and allows time for the repair of the logs."""
-        self._end_holds(self._move_count + HOLD_MOVES)
+        self._end_holds(self.move_count + HOLD_MOVES)
         self._loss_share = 0.0
         for node_id in node_ids:
             self.revive(node_id)

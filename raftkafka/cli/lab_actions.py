@@ -27,6 +27,7 @@ from raftkafka.teaching.labs.limits import default_jobs, default_memory_limit_mb
 from raftkafka.teaching.labs.namesakes import Namesakes
 from raftkafka.teaching.labs.plan_authors import PlanAuthors
 from raftkafka.teaching.labs.product_use import with_product_use_flagged
+from raftkafka.teaching.labs.projects.grader import DEFAULT_SEARCH_PENALTY
 from raftkafka.teaching.labs.projects.project import Project
 from raftkafka.teaching.labs.real_nodes import SavedSolution, save_solutions
 from raftkafka.teaching.labs.report import UNKNOWN_CASE, Report
@@ -45,9 +46,12 @@ def print_lab_notices(exercises: Iterable[Exercise]) -> None:
 class LabActions:
     """The lab commands for one set of labs and one language. Each raises `LabError` or `OSError` for an expected failure."""
 
-    def __init__(self, folder: Path | None, language: str, *, stages: Sequence[int] = ()) -> None:
+    def __init__(
+        self, folder: Path | None, language: str, *, stages: Sequence[int] = (), search_penalty: int = DEFAULT_SEARCH_PENALTY
+    ) -> None:
         self._folder = folder
         self._stages = sorted(set(stages))
+        self._search_penalty = search_penalty
         self._labs = load_exercises(folder)
         self._language = language
         container_bytes = container_memory_bytes()
@@ -188,6 +192,7 @@ class LabActions:
             assigned=self._checked_names(assigned),
             stages=self._stages,
             seeds=seeds,
+            search_penalty=self._search_penalty,
             language=self._language,
             labs_folder=self._folder,
             container_mb=container_mb,
@@ -262,6 +267,7 @@ class LabActions:
             seeds=seeds,
             labs_folder=None if self._folder is None else str(self._folder.absolute()),
             stages=self._stages,
+            search_penalty=self._search_penalty,
             time_limit_s=default_time_limit_s(seeds=seeds, stage_count=stage_count),
             memory_limit_mb=default_memory_limit_mb(container_mb=self._container_mb),
         )

@@ -41,13 +41,14 @@ def lab_command(name: str) -> Callable[[Callable[..., bool | None]], click.Comma
             "--lang", "language", type=click.Choice(["en", "ko"]), callback=_language, help="The language. Default: the terminal's locale."
         )
         @functools.wraps(function)
-        def run(folder: Path | None, language: str, stages: tuple[int, ...] = (), **options: Any) -> None:
+        def run(folder: Path | None, language: str, **options: Any) -> None:
             from raftkafka.base.printable import printable_lines
             from raftkafka.cli.lab_actions import LabActions
             from raftkafka.teaching.labs.catalog import LabError
 
+            grading = {name: options.pop(name) for name in ("stages", "search_penalty") if name in options}
             try:
-                succeeded = function(LabActions(folder, language, stages=stages), **options)
+                succeeded = function(LabActions(folder, language, **grading), **options)
             except BrokenPipeError:
                 raise
             except (LabError, OSError) as error:
@@ -66,6 +67,14 @@ seeds_option = click.option(
     default=20,
     show_default=True,
     help="The number of random runs. A project's search grows with it.",
+)
+search_penalty_option = click.option(
+    "--search-penalty",
+    type=click.IntRange(1, 100),
+    default=20,
+    show_default=True,
+    metavar="PERCENT",
+    help="The share of its points that a stage of a project loses at least if its search finds a failure or is cut short.",
 )
 stage_option = click.option(
     "--stage",
@@ -103,6 +112,7 @@ def start(actions: LabActions, name: str, student: str | None) -> None:
 @click.argument("files", nargs=-1, type=click.Path(path_type=Path))
 @seeds_option
 @stage_option
+@search_penalty_option
 @click.option("--case", metavar="NAME", help="Play only this run, such as figure-8 or random-2-7, and write its page even if it passes.")
 def check(actions: LabActions, files: tuple[Path, ...], seeds: int, case: str | None) -> bool:
     """Grade your solutions, and explain what fails.
@@ -171,6 +181,7 @@ def cluster(actions: LabActions, files: tuple[Path, ...], name: str, first_port:
 @click.option("--assigned", metavar="LAB", multiple=True, help="A lab that counts. Repeat it for each. Default: all that were handed in.")
 @seeds_option
 @stage_option
+@search_penalty_option
 @click.option("--time-limit", "time_limit_s", type=click.IntRange(1, 86_400), help="Seconds per file. Default: 100 + seeds, per stage.")
 @click.option("--total-time-limit", "total_time_limit_s", type=click.IntRange(1), help="Seconds of real time for all files together.")
 @click.option(
@@ -211,6 +222,7 @@ def grade(
 @click.option("--assigned", metavar="LAB", multiple=True, required=True, help="A lab that counts. Repeat it for each.")
 @stage_option
 @seeds_option
+@search_penalty_option
 @click.option(
     "--output",
     "path",

@@ -22,7 +22,7 @@ from raftkafka.teaching.labs.catalog import Exercise, Lab, Scenario
 from raftkafka.teaching.labs.cluster_runs import ClusterRun, shrunken
 from raftkafka.teaching.labs.contracts import PROGRESS, SAFETY, WrongAnswer, mistake_in
 from raftkafka.teaching.labs.failure_page import viewer_data
-from raftkafka.teaching.labs.projects.grader import DEFAULT_SEEDS, check_project
+from raftkafka.teaching.labs.projects.grader import DEFAULT_SEARCH_PENALTY, DEFAULT_SEEDS, check_project
 from raftkafka.teaching.labs.report import (
     PlayedRun,
     Report,
@@ -74,18 +74,28 @@ def check(
     file_name: str | None = None,
     stages: Sequence[int] = (),
     case: str | None = None,
+    search_penalty: int = DEFAULT_SEARCH_PENALTY,
     on_progress: Callable[[str], None] = lambda line: None,
 ) -> Report:
     """Returns the report for a student's file. It raises nothing for a mistake in that file. `on_progress` gets each row of the score.
 
     `stages` selects stages of a project, by default all. A lab has no stages, and is always graded whole.
     `case` names a single run, as `Report.runs` does. Only that run is then played, and it has a trace even if it passes.
+    `search_penalty` is the percentage of its points that a stage of a project cannot earn unless its search passes.
     """
     file_name = file_name or lab.file_name
     try:
         if not isinstance(lab, Lab):
             return check_project(
-                lab, source, language=language, seeds=seeds, stages=stages, case=case, file_name=file_name, on_progress=on_progress
+                lab,
+                source,
+                language=language,
+                seeds=seeds,
+                stages=stages,
+                case=case,
+                file_name=file_name,
+                on_progress=on_progress,
+                search_penalty=search_penalty,
             )
         load = functools.partial(Solution, source, lab.functions, file_name=file_name)
         grading = _Grading(lab, load, language, on_progress)

@@ -30,6 +30,7 @@ from raftkafka.teaching.fault_plans import check_plan
 from raftkafka.teaching.labs.catalog import load_exercises
 from raftkafka.teaching.labs.grader import check
 from raftkafka.teaching.labs.limits import OVERSHOOT_MB
+from raftkafka.teaching.labs.projects.grader import DEFAULT_SEARCH_PENALTY
 from raftkafka.teaching.labs.report import Report, closing_line
 from raftkafka.teaching.labs.submissions import FAULT_PLAN
 
@@ -52,6 +53,7 @@ class Job:
     time_limit_s: int
     memory_limit_mb: int
     stages: Sequence[int] = ()
+    search_penalty: int = DEFAULT_SEARCH_PENALTY
     case: str | None = None
     """The name of the only run to play."""
     student: str | None = None
@@ -150,7 +152,14 @@ def _work(folder: Path) -> None:
         report = _check_fault_plan(job)
     else:
         report = check(
-            labs[job.lab], job.source, language=job.language, seeds=job.seeds, file_name=job.file_name, stages=job.stages, case=job.case
+            labs[job.lab],
+            job.source,
+            language=job.language,
+            seeds=job.seeds,
+            file_name=job.file_name,
+            stages=job.stages,
+            case=job.case,
+            search_penalty=job.search_penalty,
         )
     (folder / "report.json").write_text(json.dumps(report.as_json()))
 

@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 from raftkafka.teaching.labs.grader import DEFAULT_SEEDS, check
 from raftkafka.teaching.labs.projects.catalog import PROJECTS
 from raftkafka.teaching.labs.projects.checker import Finding
+from raftkafka.teaching.labs.projects.search.budget import Budget
 from raftkafka.teaching.labs.projects.search.schedule import MAX_BURST, MAX_MOVES, MOVE_COUNT, Schedule, parse_schedule
 from raftkafka.teaching.labs.projects.trials import Trials
 from raftkafka.teaching.labs.solution import StudentCode
@@ -32,9 +33,13 @@ def trials_of(source: str) -> Trials:
     return Trials(PROJECTS[source.split()[2]], StudentCode(source, "mine.py"))
 
 
+def budget_of(steps: int) -> Budget:
+    return Budget(steps, limit=10 * steps)
+
+
 def search_finding(source: str, stage: int) -> Finding | None:
-    budget = PROJECTS[source.split()[2]].stages[stage - 1].search_steps_per_seed * DEFAULT_SEEDS
-    return next((run.finding for _, run in trials_of(source).searched(stage, budget) if run.finding is not None), None)
+    trials = trials_of(source)
+    return next((run.finding for _, run in trials.searched(stage, trials.budget(stage, DEFAULT_SEEDS)) if run.finding is not None), None)
 
 
 @pytest.mark.parametrize(
@@ -63,13 +68,13 @@ def test_search_fails_a_follower_that_is_rejected_and_asks_again_without_end() -
 
 @pytest.mark.parametrize(("design", "batch"), [("raft_with_pipelining", 64), ("raft_with_ticks", 3), ("kafka_with_epoch_exchange", 2)])
 def test_large_writes_exceed_the_batches_of_the_design(design: str, batch: int) -> None:
-    runs = islice(trials_of(SOLUTIONS[design]).searched(2, 10**6), 1, 4)
+    runs = islice(trials_of(SOLUTIONS[design]).searched(2, budget_of(10**6)), 1, 4)
     assert {trial.case.burst for trial, _ in runs} <= {batch + 3, 2 * batch + 3}
 
 
 def test_larger_budget_plays_the_same_schedules_first() -> None:
     trials = trials_of(SOLUTIONS["kafka_replication"])
-    short, long = ([trial.name for trial, _ in trials.searched(3, budget)] for budget in (5_000, 10_000))
+    short, long = ([trial.name for trial, _ in trials.searched(3, budget_of(steps))] for steps in (5_000, 10_000))
     assert 3 < len(short) < len(long)
     assert long[: len(short)] == short
 
@@ -182,7 +187,7 @@ def test_search_uses_only_seeds_that_mean_the_same_in_a_browser(design: str, mon
     seed_types = set()
     seed = random.Random.seed
     monkeypatch.setattr(random.Random, "seed", lambda self, value: (seed_types.add(type(value)), seed(self, value)))
-    list(trials_of(SOLUTIONS[design]).searched(3, 8_000))
+    list(trials_of(SOLUTIONS[design]).searched(3, budget_of(8_000)))
     assert seed_types == {int, str}
 
 

@@ -41,6 +41,7 @@ class Autograder:
     assigned: Sequence[str]
     stages: Sequence[int]
     seeds: int
+    search_penalty: int
     language: str
     labs_folder: Path | None
     container_mb: int
@@ -81,6 +82,7 @@ def _grade_options(autograder: Autograder) -> list[str]:
         *(f"--stage={stage}" for stage in autograder.stages),
         *(["--labs=source/labs"] if any(lab_files(autograder.labs_folder)) else []),
         f"--seeds={autograder.seeds}",
+        f"--search-penalty={autograder.search_penalty}",
         f"--lang={autograder.language}",
         # A container does not always see its own limits, so they are not left to the defaults.
         "--jobs=1",

@@ -1,7 +1,7 @@
 """Grades a project: runs the scripted cases, the random runs and the search of each stage, and shrinks and explains one failure.
 
 Invariants
-- The score is 100 only if every run has passed, and a run passes only if the nodes did the work that its case waits for.
+- The score is 100 only if every run has passed and no search was cut short. A run passes only if the nodes did what its case waits for.
 - The stages are graded independently, so a rare failure in one stage does not cost the points of the next.
 - Every run that counts for the score is played, so the order of the runs does not matter.
 """
@@ -21,6 +21,7 @@ from raftkafka.teaching.labs.projects.checker import Finding
 from raftkafka.teaching.labs.projects.explanation import explanation_lines, viewer_data
 from raftkafka.teaching.labs.projects.project import Case, Project
 from raftkafka.teaching.labs.projects.run import ProjectRun
+from raftkafka.teaching.labs.projects.search.budget import Budget
 from raftkafka.teaching.labs.projects.trials import Trial, Trials
 from raftkafka.teaching.labs.report import (
     PlayedRun,
@@ -38,13 +39,15 @@ DEFAULT_SEEDS = 20
 """The number of random runs of a lab or a stage. The search was tuned for the budget that this number gives it."""
 CASES_SHARE = Fraction(3, 5)
 """The share of a stage's points for its scripted cases. The rest is for the random runs."""
-SEARCH_FAILURE_SHARE = Fraction(4, 5)
-"""The most that a stage earns if the search finds a failure. It is a limit and no deduction, so that one bug is not charged twice."""
+DEFAULT_SEARCH_PENALTY = 20
+"""The percentage of its points that a stage cannot earn if its search fails or is cut short.
+
+It lowers the maximum and is no deduction, so that one bug is not charged twice."""
 
 
 @attrs.frozen(kw_only=True)
 class FirstFailure:
-    """The first run of a solution that fails."""
+    """The first run of a solution that fails, or a search that is cut short."""
 
     stage: int
     case: str
@@ -61,6 +64,7 @@ def check_project(
     file_name: str,
     on_progress: Callable[[str], None],
     case: str | None = None,
+    search_penalty: int = DEFAULT_SEARCH_PENALTY,
 ) -> Report:
     """Returns the report for these stages, or for all if there are none. Raises `SolutionError` if the file is not valid Python.
 
@@ -68,7 +72,7 @@ def check_project(
     whatever `stages` and `seeds` are.
     """
     code = StudentCode(source, file_name)
-    grading = _Grading(project, code, language)
+    grading = _Grading(project, code, language, search_penalty)
     if case is not None:
         return _with_channel_flagged(grading.single_run_report(case), code, language)
     graded = stages or range(1, len(project.stages) + 1)
@@ -85,6 +89,7 @@ def first_failure(project: Project, source: str, *, seeds: int = DEFAULT_SEEDS) 
     """Plays the runs of `check_project`, the cheapest first, until one fails. Returns None exactly if the solution scores 100."""
     trials = Trials(project, StudentCode(source, project.file_name))
     stages = range(1, len(project.stages) + 1)
+    budgets = {stage: trials.budget(stage, seeds) for stage in reversed(stages) if seeds}
 
     def runs() -> Iterator[tuple[Trial, ProjectRun]]:
         for stage in stages:
@@ -93,13 +98,22 @@ def first_failure(project: Project, source: str, *, seeds: int = DEFAULT_SEEDS) 
             for stage in stages:
                 trial = trials.random(stage, seed)
                 yield trial, trials.play(trial)
-        for stage in reversed(stages) if seeds else ():
-            yield from trials.searched(stage, project.stages[stage - 1].search_steps_per_seed * seeds)
+        for stage, budget in budgets.items():
+            yield from trials.searched(stage, budget)
 
     for trial, run in runs():
         if run.finding is not None:
             return FirstFailure(stage=trial.stage, case=trial.name, finding=run.finding)
+    for stage, budget in budgets.items():
+        if budget.is_cut_short:
+            finding = Finding(key="search-too-costly", kind=PROGRESS, text=_why_cut_short(stage, budget), at_us=0, node=None)
+            return FirstFailure(stage=stage, case="search", finding=finding)
     return None
+
+
+def _why_cut_short(stage: int, budget: Budget) -> str:
+    advice = phrase("projects.search-long-loops" if budget.has_long_loops else "projects.search-many-steps")
+    return phrase("projects.search-too-costly", stage=stage, count=budget.schedules, advice=advice)
 
 
 def _with_channel_flagged(report: Report, code: StudentCode, language: str) -> Report:
@@ -112,11 +126,14 @@ def _with_channel_flagged(report: Report, code: StudentCode, language: str) -> R
 class _Grading:
     """The runs of one solution, and the failures that they have found so far."""
 
-    def __init__(self, project: Project, code: StudentCode, language: str) -> None:
+    def __init__(self, project: Project, code: StudentCode, language: str, search_penalty: int) -> None:
         self.points = Fraction(0)
         self._project = project
         self._trials = Trials(project, code)
         self._language = language
+        self._percent_without_search = 100 - search_penalty
+        self._cut_short: list[str] = []
+        """The explanation of each search that was cut short."""
         self._failures: list[tuple[Trial, ProjectRun]] = []
         self._played: list[PlayedRun] = []
 
@@ -140,7 +157,7 @@ class _Grading:
             has_passed, row = self._search(number, seeds)
             yield result_row(has_passed, row)
             if not has_passed:
-                share = min(share, SEARCH_FAILURE_SHARE)
+                share = min(share, Fraction(self._percent_without_search, 100))
         self.points += stage.points * share
         earned = f"{int(10 * stage.points * share) / 10:g}"
         yield f"        {say('projects.points', language, points=earned, total=stage.points)}"
@@ -148,6 +165,9 @@ class _Grading:
     def report(self, rows: Sequence[str], score: int, *, only_stages: Sequence[int]) -> Report:
         language, title = self._language, self._project.title(self._language)
         lines, summary, trace, explained_run = [title, "", *rows], "", None, None
+        if self._cut_short:
+            summary = translate(self._cut_short[0], language)
+            lines += ["", paragraph(summary)]
         if self._failures:
             failed_trial, failed = self._clearest_failure()
             trial = self._trials.shrunk(failed_trial, failed)
@@ -167,12 +187,13 @@ class _Grading:
             key = "projects.only-stage" if len(only_stages) == 1 else "projects.only-stages"
             lines.append(say(key, language, stage=", ".join(map(str, only_stages))))
         violated = {run.finding.kind for _, run in self._failures if run.finding is not None}
+        if_not_violated = None if self._cut_short else True
         return Report(
             lab=self._project.name,
-            status="failed" if self._failures else "passed",
+            status="failed" if self._failures or self._cut_short else "passed",
             score=score,
-            is_safe=SAFETY not in violated,
-            makes_progress=PROGRESS not in violated,
+            is_safe=False if SAFETY in violated else if_not_violated,
+            makes_progress=False if PROGRESS in violated else if_not_violated,
             summary=printable_lines(" ".join(summary.split())),
             text=printable_lines("\n".join([*lines, say("labs.score", language, score=score)])),
             trace=trace,
@@ -223,14 +244,18 @@ class _Grading:
         return run.finding is None
 
     def _search(self, stage: int, seeds: int) -> tuple[bool, str]:
-        """Searches until a schedule fails or the budget is used. Returns whether all have passed, and the text for the score table."""
-        budget = self._project.stages[stage - 1].search_steps_per_seed * seeds
+        """Searches until a schedule fails or the budget is used. Returns whether the search has passed, and its row of the score."""
+        budget = self._trials.budget(stage, seeds)
         count = 0
         for trial, run in self._trials.searched(stage, budget):
             count += 1
             if run.finding is not None:
                 self._keep(trial, run)
-                return False, say("projects.search-failed", self._language, count=count, percent=SEARCH_FAILURE_SHARE * 100)
+                return False, say("projects.search-failed", self._language, count=count, percent=self._percent_without_search)
+        if budget.is_cut_short:
+            self._cut_short.append(_why_cut_short(stage, budget))
+            return False, say("projects.search-cut-short", self._language, percent=self._percent_without_search)
+        count = budget.schedules
         return True, say("projects.search-passed" if seeds >= DEFAULT_SEEDS else "projects.search-shortened", self._language, count=count)
 
     def _clearest_failure(self) -> tuple[Trial, ProjectRun]:

@@ -108,6 +108,7 @@ class Process:
         except SolutionError as error:
             run.fail(node.id, error)
             return
+        run.count_work(iterations=run.code.steps)
         node.is_starting = True
         self._call(lambda: self._construct(defined))
         node.is_starting = False

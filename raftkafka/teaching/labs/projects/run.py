@@ -36,8 +36,7 @@ MAX_STEPS = 40_000
 MAX_STEPS_PER_SECOND = 10_000
 """The limit within one simulated second. At this rate, a run of a few seconds would exceed `MAX_STEPS` anyway."""
 ENTRIES_PER_STEP = 10
-ITERATIONS_PER_STEP = 100
-"""This many entries in a message, or calls and loop iterations of the student's code, take about as long as one step."""
+"""This many entries in a message take about as long as one step."""
 AFTERMATH_MS = 2_000
 """How long a run continues after a mistake, to show the damage."""
 
@@ -95,7 +94,11 @@ class ProjectRun:
         self.extra_patience_ms = 0
         """What the drivers add to the handout's time limits."""
         self.cost = 0
-        """The steps so far. Long messages and long loops count as several, so that a budget of steps also limits the time."""
+        """The steps so far. A long message counts as several."""
+        self.iterations = 0
+        """The function calls and loop iterations of the student's code so far."""
+        self.is_abandoned = False
+        """Whether this schedule of the search has ended without a verdict, because it needed too many steps."""
         self._rng = self.world.rng("messages")
         self._held: list[tuple[Host, Message, Callable[[], None]]] = []
         self._active_faults: list[tuple[Fault, Callable[[], None]]] = []
@@ -143,7 +146,8 @@ class ProjectRun:
     # For the nodes' processes and the checker
 
     def count_work(self, *, entries: int = 0, iterations: int = 0) -> None:
-        self.cost += entries // ENTRIES_PER_STEP + iterations // ITERATIONS_PER_STEP
+        self.cost += entries // ENTRIES_PER_STEP
+        self.iterations += iterations
 
     def count_step(self, node: int) -> None:
         self._steps += 1
@@ -152,7 +156,7 @@ class ProjectRun:
             self._watch_for_storm(node)
         if self._steps > MAX_STEPS:
             if self._storm_detector is not None and not self._storm_detector.is_storm(self.world.now_us):
-                self.is_over = True  # The schedule ends without a verdict.
+                self.is_over = self.is_abandoned = True
             self._end_storm(node, phrase("projects.too-many-steps", steps=f"{MAX_STEPS:,}"))
 
     def fail(self, node: int, error: SolutionError) -> None:

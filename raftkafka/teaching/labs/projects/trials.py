@@ -18,6 +18,7 @@ from raftkafka.simulation.workload.settings import WorkloadSettings
 from raftkafka.teaching.labs.projects.project import Case, Project
 from raftkafka.teaching.labs.projects.run import UNRELIABLE, ProjectRun
 from raftkafka.teaching.labs.projects.search import guide
+from raftkafka.teaching.labs.projects.search.budget import Budget
 from raftkafka.teaching.labs.projects.search.player import Player
 from raftkafka.teaching.labs.projects.search.schedule import Schedule, parse_schedule
 from raftkafka.teaching.labs.solution import StudentCode
@@ -68,8 +69,12 @@ class Trials:
         profile = Profile(node_count=node_count, duration_ms=DURATION_MS, workload=WorkloadSettings(batches_per_second=REQUESTS_PER_SECOND))
         return Trial(name=f"random-{stage}-{seed}", stage=stage, seed=seed, case=shrink.Case(profile, FaultPlan.of(faults)))
 
-    def searched(self, stage: int, budget: int, *, search_seed: int = 0) -> Iterator[tuple[Trial, ProjectRun]]:
-        """Plays the schedules of the search until they have used a budget of steps, and yields each with its run."""
+    def budget(self, stage: int, seeds: int) -> Budget:
+        """Returns a new budget for the search of a stage that has this many random runs."""
+        return Budget.for_seeds(seeds, steps_per_seed=self._project.stages[stage - 1].search_steps_per_seed)
+
+    def searched(self, stage: int, budget: Budget, *, search_seed: int = 0) -> Iterator[tuple[Trial, ProjectRun]]:
+        """Plays the schedules of the search until the budget is used, and yields each with its run."""
         search = guide.Guide(self._schedule_player(stage), seed=f"{stage}/{search_seed}")
         for schedule, run in search.runs(budget, has_writes=self._project.stages[stage - 1].has_writes):
             yield _schedule_trial(stage, schedule), run

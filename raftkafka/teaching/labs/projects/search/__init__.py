@@ -9,6 +9,6 @@ Read the modules in this order:
 1. `schedule`: a run of the search, and the name with which a student repeats it.
 2. `observer`: what the search sees of each step.
 3. `player`: the parts of a move that both projects share. `raft/moves.py` and `kafka/moves.py` add the rest.
-4. `guide`: which schedule to play next, the budget, and the shrinking.
+4. `guide`: which schedule to play next, and the shrinking. `budget`: when the search ends.
 5. `storms`: what it means when a schedule needs too many steps.
 """

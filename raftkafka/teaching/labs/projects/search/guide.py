@@ -16,6 +16,7 @@ from collections.abc import Callable, Hashable, Iterator
 import attrs
 
 from raftkafka.teaching.labs.projects.run import ProjectRun
+from raftkafka.teaching.labs.projects.search.budget import Budget, work_of
 from raftkafka.teaching.labs.projects.search.player import Player
 from raftkafka.teaching.labs.projects.search.schedule import MAX_BURST, MAX_MOVES, MOVE_COUNT, Schedule
 
@@ -45,25 +46,27 @@ class Guide:
     """The search of one stage."""
 
     def __init__(self, play: Play, seed: str) -> None:
-        self.steps = 0
         self._play = play
         self._rng = random.Random(seed)
         self._features: dict[str, dict[Hashable, _Feature]] = {}
         """The features of each aspect."""
         self._bursts: tuple[int, ...] = BURSTS
 
-    def runs(self, budget: int, *, has_writes: bool) -> Iterator[tuple[Schedule, ProjectRun]]:
-        """Plays schedules until they have used this many steps, and yields each with its run."""
+    def runs(self, budget: Budget, *, has_writes: bool) -> Iterator[tuple[Schedule, ProjectRun]]:
+        """Plays schedules until the budget is used, and yields each with its run."""
         if has_writes:
-            yield self._measure_batches()
-        while self.steps < budget:
+            schedule, run = self._measure_batches()
+            budget.charge(run)
+            yield schedule, run
+        while not budget.is_used:
             schedule, replayed_moves = self._next_schedule()
-            yield schedule, self._explore(schedule, replayed_moves)
+            run = self._explore(schedule, replayed_moves)
+            budget.charge(run)
+            yield schedule, run
 
     def _measure_batches(self) -> tuple[Schedule, ProjectRun]:
         schedule = Schedule(seed=0, burst=MAX_BURST)
         run, player = self._play(schedule, lambda player: None)
-        self.steps += run.cost
         batch = player.observer.largest_batch
         if batch + 3 <= MAX_BURST:
             self._bursts = (batch + 3, batch + 3, min(2 * batch + 3, MAX_BURST))
@@ -97,7 +100,6 @@ class Guide:
             player.observer.signatures.clear()
 
         run, _ = self._play(schedule, record)
-        self.steps += run.cost + 1
         return run
 
     def _reached(self, aspect: str, value: Hashable, way: Schedule, cost: int) -> None:
@@ -110,12 +112,12 @@ class Guide:
 
 def shrunk(schedule: Schedule, failed: ProjectRun, play: Play) -> Schedule:
     """Returns a schedule with fewer moves that fails in the same way."""
-    steps = 0
+    steps = 0.0
     position = len(schedule.moves) - 1
     while position >= 0 and len(schedule.moves) > 1 and steps < SHRINK_STEPS:
         shorter = attrs.evolve(schedule, moves=schedule.moves[:position] + schedule.moves[position + 1 :])
         run, _ = play(shorter, lambda player: None)
-        steps += run.cost + 1
+        steps += work_of(run)
         if run.finding_keys == failed.finding_keys:
             schedule = shorter
         position -= 1

@@ -273,7 +273,7 @@ ISR_BUGS = [
             " or self.joining:\n": " or self.joining:\n            if self.has_sent: return\n            self.has_sent = True\n",
             "metadata, set()\n": "metadata, set()\n        self.has_sent = False\n",
         },
-        cause="isr-not-shrunk",
+        cause="proposal-not-repeated",
     ),
     bug(
         "appends under min.insync.replicas",

@@ -136,13 +136,13 @@ ELECTION_BUGS = [
         {'        self.env.set_timer("heartbeat", HEARTBEAT_MS)\n': ""},
         {"self.env.now() + HEARTBEAT_MS": 'float("inf")'},
         {'        if self.state == "leader":\n            self.lead()': '        if self.state == "leader":\n            pass'},
-        cause="leader-not-stable",
+        cause="heartbeats-too-rare",
     ),
     bug(
         "does not restart its timer for a heartbeat",
         1,
         {"        self.reset_election_timer()\n        if previous": "        if previous"},
-        cause="leader-not-stable",
+        cause="election-despite-heartbeat",
         only=(REFERENCE, FAST_BACKUP, PIPELINING, REQUEST_IDS),  # With a pre-vote, the other nodes keep their leader.
     ),
     bug(

@@ -8,7 +8,7 @@ Read the modules in this order:
 4. `search/`: the search for a schedule in which the student's nodes make a mistake.
 5. `raft/` and `kafka/`: the two projects. Each has its handout, its checker, its cases and its moves for the search.
 6. `trials`: the three kinds of run, their names and their shrinking. `grader`: the score.
-7. `recorder` and `explanation` describe a run.
+7. `recorder` and `explanation` describe a run. `stalls/` finds out why a run has made no progress.
 8. `steps`: what each call of the student's code has read (`reads`) and changed (`attributes`, `value_text`). `causes` selects the steps
    that explain a failure.
 

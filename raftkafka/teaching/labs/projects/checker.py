@@ -9,7 +9,7 @@ A checker sees only messages, disks and responses, so it does not depend on the 
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar, NamedTuple, Protocol
 
 import attrs
@@ -31,6 +31,8 @@ class Finding:
     node: int | None
     place: str = ""
     """The student's line that was running."""
+    exchange: Sequence[str] = ()
+    """For a lack of progress: a heading, and a line for each kind of message that the nodes have kept sending."""
 
 
 class Standing(NamedTuple):
@@ -96,10 +98,6 @@ class Checker:
 
     def disk_changed(self, node: Node, before: Mapping[str, Any]) -> None:
         """`node.stored` has changed from `before`, or has been synced."""
-
-    def cause_of_storm(self) -> tuple[int, str] | None:
-        """Returns a node and a text that explain why the nodes exchange messages without end, if their disks show that."""
-        return None
 
     def standing_of(self, node: Node) -> Standing:
         """Returns what the search observes of a node after each of its steps."""

@@ -39,6 +39,10 @@ def explanation_lines(run: ProjectRun, language: str) -> Iterator[str]:
     yield paragraph(translate(finding.text, language))
     if finding.place:
         yield f"    {finding.place}"
+    if finding.exchange:
+        heading, *lines = (translate(line, language) for line in finding.exchange)
+        yield from ("", paragraph(heading))
+        yield from (textwrap.fill(line, WIDTH + 20, initial_indent="  ", subsequent_indent=" " * 6) for line in lines)
     yield from ("", paragraph(say("projects.events-heading", language)))
     end = next(index for index, line in enumerate(recorder.lines) if line.mark)
     yield from _event_lines(recorder.lines[:end], failure, _chain_of(failure, recorder), language)

@@ -246,9 +246,7 @@ class _Grading:
     def _search(self, stage: int, seeds: int) -> tuple[bool, str]:
         """Searches until a schedule fails or the budget is used. Returns whether the search has passed, and its row of the score."""
         budget = self._trials.budget(stage, seeds)
-        count = 0
-        for trial, run in self._trials.searched(stage, budget):
-            count += 1
+        for count, (trial, run) in enumerate(self._trials.searched(stage, budget), 1):
             if run.finding is not None:
                 self._keep(trial, run)
                 return False, say("projects.search-failed", self._language, count=count, percent=self._percent_without_search)

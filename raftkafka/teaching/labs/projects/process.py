@@ -30,6 +30,7 @@ from raftkafka.teaching.labs.projects.interface import (
 )
 from raftkafka.teaching.labs.projects.node import Node
 from raftkafka.teaching.labs.projects.recorder import Recorder
+from raftkafka.teaching.labs.projects.stalls.traffic import Received, TimerFired, TimerSet, Traffic
 from raftkafka.teaching.labs.solution import IsolatedCode, SolutionError, StudentCode, UsageError
 
 NEVER_MS = 10**9
@@ -56,6 +57,7 @@ class Surroundings(Protocol):
     checker: Checker
     recorder: Recorder | None
     watcher: Watcher | None
+    traffic: Traffic
     is_over: bool
     is_checking_disk: bool
     running: int
@@ -79,6 +81,12 @@ def deliver(node: Node, action: Callable[[Process], None]) -> None:
     running = node.machine.process
     if running is not None:
         running.deliver(lambda now_ms: action(cast(Process, running.node)))
+
+
+def pending_timers(node: Node) -> dict[Hashable, int]:
+    """Returns in how many ms each timer of a node will fire."""
+    running = node.machine.process
+    return {} if running is None else cast(Process, running.node).pending_timers()
 
 
 class Process:
@@ -117,6 +125,7 @@ class Process:
 
     def receive(self, message: Message) -> None:
         run, node = self._run, self._node
+        run.traffic.received.append(Received(run.world.now_us, node.id, message, node.stored))
         if run.is_over or run.checker.is_outdated(node, message):
             return
         run.checker.received(node, message)
@@ -141,6 +150,7 @@ class Process:
                 self._postponed[name] = True
                 continue
             self._cancel_timer(name)
+            self._run.traffic.timers_fired.append(TimerFired(self._run.world.now_us, self._node.id, name))
             if self._run.recorder is not None:
                 self._run.recorder.timer_fired(self._node.id, name)
             self._call(lambda name=name: self._solution.on_timer(name))  # type: ignore[misc]
@@ -150,6 +160,11 @@ class Process:
         while self._postponed:
             name, is_long = self._postponed.popitem()
             self._timers[name] = (0, is_long)
+
+    def pending_timers(self) -> dict[Hashable, int]:
+        """Returns in how many ms each timer will fire."""
+        now_ms = self._node.machine.clock.now_ms()
+        return {name: max(0, deadline_ms - now_ms) for name, (deadline_ms, _) in self._timers.items()}
 
     def next_deadline_ms(self) -> int:
         return min(self._timers.values())[0] if self._timers else self._node.machine.clock.now_ms() + NEVER_MS
@@ -262,6 +277,8 @@ class Process:
             raise UsageError(phrase("projects.bad-timer", value=short(ms)))
         self._postponed.pop(name, None)
         self._timers[name] = (self._node.machine.clock.now_ms() + round(ms), ms >= LONG_TIMER_MS)
+        if ms >= LONG_TIMER_MS and self._node.handling is not None:
+            self._run.traffic.timers_set.append(TimerSet(self._node.handling, self._node.id, name))
 
     def _cancel_timer(self, name: Hashable) -> None:
         self._postponed.pop(name, None)

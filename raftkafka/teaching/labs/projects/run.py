@@ -11,7 +11,9 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any, NoReturn, cast
 
-from raftkafka.base.texts import phrase
+import attrs
+
+from raftkafka.base.texts import joined, phrase
 from raftkafka.broker.node_port import NodePort
 from raftkafka.faults.kinds import ALL
 from raftkafka.simulation.events import US_PER_MS, US_PER_SECOND
@@ -25,6 +27,8 @@ from raftkafka.teaching.labs.projects.node import Node
 from raftkafka.teaching.labs.projects.process import Process, Watcher, deliver
 from raftkafka.teaching.labs.projects.recorder import OUTPUT, Recorder
 from raftkafka.teaching.labs.projects.search.storms import StormDetector
+from raftkafka.teaching.labs.projects.stalls.diagnosis import STORM_US, Diagnosis, Stall, Wait
+from raftkafka.teaching.labs.projects.stalls.traffic import Received, Sent, Traffic
 from raftkafka.teaching.labs.solution import SolutionError, StudentCode, UsageError
 
 NETWORK = NetworkSettings(min_delay_us=2_000, mean_extra_delay_us=1_500)
@@ -65,6 +69,10 @@ def _deliver_all(target: Host, message: Message) -> Sequence[int]:
     return DELIVER
 
 
+def _text_of(stall: Stall) -> str:
+    return phrase(f"projects.{stall.key}", node=name_of(stall.node or ""), **stall.values)
+
+
 class ProjectRun:
     """The nodes, their checker and the network between them. With `records`, it also keeps what a report and the viewer show."""
 
@@ -91,6 +99,9 @@ class ProjectRun:
         self.responses: dict[Message, Mapping[str, Any]] = {}
         self.watcher: Watcher | None = None
         """The search, if it drives this run."""
+        self.traffic = Traffic()
+        self.diagnosis: type[Diagnosis] = Diagnosis
+        """The class that explains a lack of progress."""
         self.extra_patience_ms = 0
         """What the drivers add to the handout's time limits."""
         self.cost = 0
@@ -106,6 +117,7 @@ class ProjectRun:
         self._rate_checked_us = 0
         self._storm_detector: StormDetector | None = None
         self._steps = 0
+        self._last_wait = Wait(0, 0)
         self._requests: list[Message] = []
         self.world.checks.append(self._stop_if_over)
 
@@ -126,6 +138,7 @@ class ProjectRun:
         finally:
             random.setstate(state)
             OUTPUT.sink = None
+            self.traffic = Traffic()  # The grader keeps the runs that have failed.
             self.world.heap.abandon()
 
     @property
@@ -137,11 +150,6 @@ class ProjectRun:
     def finding_keys(self) -> list[str]:
         """The keys of the mistake and of the damage. A shrunken run must have the same."""
         return [finding.key for finding in (self.first_mistake, self.first_damage) if finding is not None]
-
-    @property
-    def is_healthy(self) -> bool:
-        """Whether no fault that a case has injected is active."""
-        return not self._active_faults
 
     # For the nodes' processes and the checker
 
@@ -177,6 +185,8 @@ class ProjectRun:
 
     def send(self, target: Host, message: Message) -> None:
         """Sends a message, unless the case's rule or an unreliable network decides otherwise."""
+        sender = self.nodes.get(cast(int, message.sender))
+        self.traffic.sent.append(Sent(self.world.now_us, target, message, sender is not None and sender.handling is not None))
         if self.watcher is not None:
             self.watcher.sent(message)
         if self._storm_detector is not None:
@@ -221,19 +231,29 @@ class ProjectRun:
         return "error" not in self.responses.get(request, ["error"])
 
     def wait(self, duration_ms: int) -> None:
+        start_us = self.world.now_us
         self.world.run_for(duration_ms)
+        self._last_wait = Wait(start_us, self.world.now_us)
 
     def wait_until(self, condition: Callable[[], object], timeout_ms: int) -> bool:
-        return self.world.run_until(lambda: bool(condition()), timeout_ms=timeout_ms)
+        start_us, previous = self.world.now_us, self._last_wait
+        is_reached = self.world.run_until(lambda: bool(condition()), timeout_ms=timeout_ms)
+        if self.world.now_us > start_us:
+            is_retry = previous.has_timed_out and not is_reached
+            self._last_wait = Wait(previous.start_us if is_retry else start_us, self.world.now_us, has_timed_out=not is_reached)
+        return is_reached
 
     def stalled(self, node: int | None, key: str, /, **values: object) -> NoReturn:
-        """Fails the run, because the nodes did not do what every correct solution does. `node` is the one to look at."""
+        """Fails the run, because the nodes did not do what every correct solution does. The diagnosis may name another node or cause."""
         if self.first_mistake is None:
-            self._end(node, key, PROGRESS, phrase(f"projects.{key}", node=name_of(node or ""), **values))
+            diagnosis = self._diagnosis_of(self._last_wait)
+            stall = diagnosis.explained(Stall(node, key, values))
+            self._end(stall.node, stall.key, PROGRESS, _text_of(stall), diagnosis.exchange(stall.hosts))
         raise _Over
 
     def favour(self, node: int | None, *, without_timers: Collection[int] = ()) -> None:
         """Chooses whose timers fire on time, and lets the overdue timers of those nodes fire now."""
+        self._last_wait = Wait(self.world.now_us, self.world.now_us)
         resumed = set(self.without_timers) - set(without_timers)
         self.favoured = node
         self.without_timers = without_timers
@@ -301,6 +321,7 @@ class ProjectRun:
         def arrive() -> None:
             if target == CONTROLLER:
                 assert self.to_controller is not None
+                self.traffic.received.append(Received(self.world.now_us, target, message, {}))
                 self.to_controller(message)
             elif (node := self.nodes[cast(int, target)]).machine.process is None:
                 return
@@ -314,6 +335,7 @@ class ProjectRun:
         return partial(network.send_datagram, *path, arrive, in_order=self.checker.KEEPS_ORDER, message_type=message.type)
 
     def _fault_changed(self, fault: Fault, phase: str) -> None:
+        self._last_wait = Wait(self.world.now_us, self.world.now_us)
         if (fault.kind, fault.node) == (UNRELIABLE, ALL):
             self._unreliable += 1 if phase == "begin" else -1
         if self.recorder is not None:
@@ -330,19 +352,28 @@ class ProjectRun:
         self._rate_checked_us = now_us
 
     def _end_storm(self, node: int, text: str) -> None:
-        node, text = self.checker.cause_of_storm() or (node, text)
-        self._end(node, "too-many-steps", PROGRESS, text)
+        if not self.is_over:
+            diagnosis = self._diagnosis_of(Wait(max(0, self.world.now_us - 2 * STORM_US), self.world.now_us, has_timed_out=True))
+            stall = diagnosis.storm(node)
+            self._end(stall.node, "too-many-steps", PROGRESS, joined(" ", [text, _text_of(stall)]), diagnosis.exchange(stall.hosts))
+            if stall.key != "cause-unknown" and self.first_damage is not None:
+                self.first_damage = attrs.evolve(self.first_damage, place="")  # The line that made the last step is not to blame.
         if self.code.running_line():
             raise UsageError("")  # The student's code may be in a loop that sends.
 
-    def _end(self, node: int | None, key: str, kind: str, text: str) -> None:
+    def _diagnosis_of(self, wait: Wait) -> Diagnosis:
+        running = [node.id for node in self.nodes.values() if node.is_running]
+        with_timers = [node for node in running if self.favoured in (None, node) and node not in self.without_timers]
+        return self.diagnosis(self.checker, self.traffic, wait, with_timers=with_timers)
+
+    def _end(self, node: int | None, key: str, kind: str, text: str, exchange: Sequence[str] = ()) -> None:
         if not self.is_over:
-            self.first_damage = self._found(node, key, kind, text)
+            self.first_damage = self._found(node, key, kind, text, exchange)
             self.is_over = True
 
-    def _found(self, node: int | None, key: str, kind: str, text: str) -> Finding:
+    def _found(self, node: int | None, key: str, kind: str, text: str, exchange: Sequence[str] = ()) -> Finding:
         place = "" if self.is_checking_disk else self.code.running_line()
-        finding = Finding(key=key, kind=kind, text=text, at_us=self.world.now_us, node=node, place=place)
+        finding = Finding(key=key, kind=kind, text=text, at_us=self.world.now_us, node=node, place=place, exchange=exchange)
         if self.recorder is not None:
             self.recorder.found(finding)
         return finding

@@ -16,11 +16,14 @@ from raftkafka.simulation.faults import Fault, FaultPlan, FaultSettings, draw_pl
 from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.workload.settings import WorkloadSettings
 from raftkafka.teaching.labs.projects.project import Case, Project
+from raftkafka.teaching.labs.projects.raft.checker import RaftChecker
 from raftkafka.teaching.labs.projects.run import UNRELIABLE, ProjectRun
 from raftkafka.teaching.labs.projects.search import guide
 from raftkafka.teaching.labs.projects.search.budget import Budget
 from raftkafka.teaching.labs.projects.search.player import Player
 from raftkafka.teaching.labs.projects.search.schedule import Schedule, parse_schedule
+from raftkafka.teaching.labs.projects.stalls.kafka import KafkaDiagnosis
+from raftkafka.teaching.labs.projects.stalls.raft import RaftDiagnosis
 from raftkafka.teaching.labs.solution import StudentCode
 
 DURATION_MS, REQUESTS_PER_SECOND = 3_000, 12
@@ -133,7 +136,9 @@ class Trials:
     def _attempts(self, *, stage: int, seed: int, node_count: int, records: bool) -> Iterator[ProjectRun]:
         """Yields new runs for the caller to play, until the nodes of one have shared no state. That is nearly always the first."""
         while True:
-            yield ProjectRun(self._code, self._project.checker, stage=stage, seed=seed, node_count=node_count, records=records)
+            run = ProjectRun(self._code, self._project.checker, stage=stage, seed=seed, node_count=node_count, records=records)
+            run.diagnosis = RaftDiagnosis if isinstance(run.checker, RaftChecker) else KafkaDiagnosis
+            yield run
             if not self._code.libraries.must_repeat_run:
                 return
 

@@ -100,7 +100,7 @@ def slow_responses(run: ProjectRun) -> None:
 def idle_partition(run: ProjectRun) -> None:
     kafka = _started(run)
     if run.wait_until(lambda: len(kafka.controller.isr) < len(run.nodes), 2_000):
-        run.stalled(kafka.leader, "healthy-follower-removed", isr=kafka.controller.isr)
+        run.stalled(kafka.leader, "healthy-follower-removed")
     kafka.finish()
 
 

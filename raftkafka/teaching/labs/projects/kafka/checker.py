@@ -132,14 +132,6 @@ class KafkaChecker(Checker):
         elif watermark < before["high_watermark"] and self._own_metadata(node) is not None:
             self.report.mistake(node.id, "watermark-fell", before=before["high_watermark"], watermark=watermark)
 
-    def cause_of_storm(self) -> tuple[int, str] | None:
-        leader = self.nodes.get(self.controller.leader or 0)
-        for node in self.nodes.values():
-            if leader is not None and node.is_running and (at := common_length(node.log, leader.log)) < len(node.log):
-                values = {"node": name_of(node.id), "offset": at, "entry": short(node.log[at]), "leader": name_of(leader.id)}
-                return node.id, phrase("projects.not-truncated", **values)
-        return None
-
     def standing_of(self, node: Node) -> Standing:
         known = self.controller.known.get(node.id)
         if known is None:

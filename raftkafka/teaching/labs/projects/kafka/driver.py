@@ -1,4 +1,4 @@
-"""The steps that the cases of the Kafka project are made of. A step that every correct solution completes says why it did not."""
+"""The steps that the cases of the Kafka project are made of. If one fails, `stalls/kafka.py` finds out why."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import NoReturn
 from raftkafka.base.texts import phrase
 from raftkafka.simulation.faults import FaultPlan
 from raftkafka.teaching.labs.projects.checker import common_length
-from raftkafka.teaching.labs.projects.interface import Message, name_of, short
+from raftkafka.teaching.labs.projects.interface import Message, short
 from raftkafka.teaching.labs.projects.kafka.checker import KafkaChecker
 from raftkafka.teaching.labs.projects.kafka.controller import MIN_INSYNC_REPLICAS, Controller
 from raftkafka.teaching.labs.projects.run import ProjectRun
@@ -46,14 +46,12 @@ class KafkaDriver:
 
     def commit(self, count: int = 1) -> None:
         """Produces until the leader has acknowledged a group of records."""
-        run, first = self.run, len(self._produced)
+        run = self.run
         retry_ms = self._patience_ms * RETRY_MS // PATIENCE_MS
         for _ in range(PATIENCE_MS // RETRY_MS):
             requests = self.produce(count)
             if run.wait_until(lambda: all(map(run.succeeded, requests)), retry_ms):  # noqa: B023
                 return
-        if run.is_healthy:
-            self._require_replicas(self._produced[first][1])
         self._no_acknowledgement(next(each for each in requests if not run.succeeded(each)))
 
     def move_leader(self, broker: int) -> None:
@@ -66,7 +64,7 @@ class KafkaDriver:
         """Waits until these brokers have the leader's log."""
         nodes = self.run.nodes
         if not self.run.wait_until(lambda: all(nodes[each].log == nodes[self.leader].log for each in followers), self._patience_ms):
-            self._not_replicated(next(each for each in followers if nodes[each].log != nodes[self.leader].log))
+            self.run.stalled(next(each for each in followers if nodes[each].log != nodes[self.leader].log), "record-missing")
 
     def await_watermarks(self) -> None:
         """Waits until every broker knows that the leader's whole log is committed."""
@@ -83,9 +81,7 @@ class KafkaDriver:
     def await_isr(self, isr: list[int]) -> None:
         controller = self.controller
         if not self.run.wait_until(lambda: controller.isr == isr, PATIENCE_MS):
-            missing = [each for each in isr if each not in controller.isr]
-            self.await_logs(missing)
-            self._isr_not_changed(missing[0] if missing else next(each for each in controller.isr if each not in isr))
+            self.run.stalled(min(set(isr) ^ set(controller.isr)), "isr-unchanged")
 
     def finish(self) -> None:
         """Ends all faults. The brokers must then acknowledge a record, agree on the log, restore the ISR, and serve a consumer."""
@@ -115,50 +111,20 @@ class KafkaDriver:
     def _patience_ms(self) -> int:
         return PATIENCE_MS + self.run.extra_patience_ms
 
-    def _require_replicas(self, request: Message) -> None:
-        """Fails the run if a follower lacks a record that the leader appended seconds ago."""
-        log = self.run.nodes[self.leader].log
-        end = next((offset + 1 for offset, (_, value) in enumerate(log) if value == request.value), 0)
-        for follower in self.run.nodes.values():
-            if common_length(follower.log, log) < end:
-                self._not_replicated(follower.id)
-
     def _no_acknowledgement(self, request: Message) -> NoReturn:
-        run, controller, leader = self.run, self.controller, self.run.nodes[self.leader]
-        if len(controller.isr) < MIN_INSYNC_REPLICAS:
-            self.await_isr(sorted({*controller.isr, *(each.id for each in run.nodes.values() if each.is_running)}))
+        run, isr, leader = self.run, self.controller.isr, self.run.nodes[self.leader]
+        if len(isr) < MIN_INSYNC_REPLICAS:
+            run.stalled(leader.id, "isr-unchanged")
         values = [value for _, value in leader.log]
         if request.value not in values:
             run.stalled(leader.id, "record-not-appended", value=request.value, response=self.response_text(request))
         end = values.index(request.value) + 1
-        for follower in controller.isr:
+        for follower in isr:
             if common_length(run.nodes[follower].log, leader.log) < end:
-                if run.is_healthy:
-                    self._not_replicated(follower)
-                self._isr_not_changed(follower)
+                run.stalled(follower, "record-missing")
         if leader.stored["high_watermark"] < end:
-            run.stalled(leader.id, "watermark-stuck", watermark=leader.stored["high_watermark"], end=end)
+            run.stalled(leader.id, "watermark-stuck", end=end)
         run.stalled(leader.id, "record-not-acknowledged", value=request.value, response=self.response_text(request))
-
-    def _not_replicated(self, follower: int) -> NoReturn:
-        log, leader_log = self.run.nodes[follower].log, self.run.nodes[self.leader].log
-        matching, fetch = common_length(log, leader_log), self.checker.last_sent.get((follower, "Fetch"))
-        if matching < len(log):
-            self.run.stalled(follower, "not-truncated", offset=matching, entry=short(log[matching]), leader=name_of(self.leader))
-        if fetch is None or (fetch.leader_epoch, fetch.fetch_offset) != (self.controller.leader_epoch, len(log)):
-            last = repr(fetch) if fetch else phrase("projects.nothing")
-            self.run.stalled(follower, "wrong-fetch", end=len(log), epoch=self.controller.leader_epoch, last=last)
-        self.run.stalled(follower, "not-replicated", end=len(log), leader=name_of(self.leader), leader_end=len(leader_log))
-
-    def _isr_not_changed(self, follower: int) -> NoReturn:
-        last = self.checker.last_sent.get((self.leader, "AlterPartition"))
-        self.run.stalled(
-            self.leader,
-            "isr-not-shrunk" if follower in self.controller.isr else "isr-not-expanded",
-            follower=name_of(follower),
-            last=repr(last) if last else phrase("projects.nothing"),
-            metadata=repr(self.controller.metadata()),
-        )
 
 
 def random_run(run: ProjectRun, plan: FaultPlan, duration_ms: int, requests_per_second: int) -> None:

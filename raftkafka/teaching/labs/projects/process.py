@@ -57,7 +57,7 @@ class Surroundings(Protocol):
     checker: Checker
     recorder: Recorder | None
     watcher: Watcher | None
-    traffic: Traffic
+    traffic: Traffic | None
     is_over: bool
     is_checking_disk: bool
     running: int
@@ -125,7 +125,8 @@ class Process:
 
     def receive(self, message: Message) -> None:
         run, node = self._run, self._node
-        run.traffic.received.append(Received(run.world.now_us, node.id, message, node.stored))
+        if run.traffic is not None:
+            run.traffic.received.append(Received(run.world.now_us, node.id, message, node.stored))
         if run.is_over or run.checker.is_outdated(node, message):
             return
         run.checker.received(node, message)
@@ -150,7 +151,8 @@ class Process:
                 self._postponed[name] = True
                 continue
             self._cancel_timer(name)
-            self._run.traffic.timers_fired.append(TimerFired(self._run.world.now_us, self._node.id, name))
+            if self._run.traffic is not None:
+                self._run.traffic.timers_fired.append(TimerFired(self._run.world.now_us, self._node.id, name))
             if self._run.recorder is not None:
                 self._run.recorder.timer_fired(self._node.id, name)
             self._call(lambda name=name: self._solution.on_timer(name))  # type: ignore[misc]
@@ -277,7 +279,7 @@ class Process:
             raise UsageError(phrase("projects.bad-timer", value=short(ms)))
         self._postponed.pop(name, None)
         self._timers[name] = (self._node.machine.clock.now_ms() + round(ms), ms >= LONG_TIMER_MS)
-        if ms >= LONG_TIMER_MS and self._node.handling is not None:
+        if self._run.traffic is not None and ms >= LONG_TIMER_MS and self._node.handling is not None:
             self._run.traffic.timers_set.append(TimerSet(self._node.handling, self._node.id, name))
 
     def _cancel_timer(self, name: Hashable) -> None:

@@ -99,7 +99,9 @@ class ProjectRun:
         self.responses: dict[Message, Mapping[str, Any]] = {}
         self.watcher: Watcher | None = None
         """The search, if it drives this run."""
-        self.traffic = Traffic()
+        self.traffic: Traffic | None = Traffic()
+        self.lacks_traffic = False
+        """Whether the run has stalled without keeping its `traffic`. It then has no finding, and must be played again with it."""
         self.diagnosis: type[Diagnosis] = Diagnosis
         """The class that explains a lack of progress."""
         self.extra_patience_ms = 0
@@ -138,7 +140,7 @@ class ProjectRun:
         finally:
             random.setstate(state)
             OUTPUT.sink = None
-            self.traffic = Traffic()  # The grader keeps the runs that have failed.
+            self.traffic = None  # The grader keeps the runs that have failed.
             self.world.heap.abandon()
 
     @property
@@ -185,8 +187,9 @@ class ProjectRun:
 
     def send(self, target: Host, message: Message) -> None:
         """Sends a message, unless the case's rule or an unreliable network decides otherwise."""
-        sender = self.nodes.get(cast(int, message.sender))
-        self.traffic.sent.append(Sent(self.world.now_us, target, message, sender is not None and sender.handling is not None))
+        if self.traffic is not None:
+            sender = self.nodes.get(cast(int, message.sender))
+            self.traffic.sent.append(Sent(self.world.now_us, target, message, sender is not None and sender.handling is not None))
         if self.watcher is not None:
             self.watcher.sent(message)
         if self._storm_detector is not None:
@@ -245,8 +248,7 @@ class ProjectRun:
 
     def stalled(self, node: int | None, key: str, /, **values: object) -> NoReturn:
         """Fails the run, because the nodes did not do what every correct solution does. The diagnosis may name another node or cause."""
-        if self.first_mistake is None:
-            diagnosis = self._diagnosis_of(self._last_wait)
+        if self.first_mistake is None and (diagnosis := self._diagnosis_of(self._last_wait)) is not None:
             stall = diagnosis.explained(Stall(node, key, values))
             self._end(stall.node, stall.key, PROGRESS, _text_of(stall), diagnosis.exchange(stall.hosts))
         raise _Over
@@ -321,7 +323,8 @@ class ProjectRun:
         def arrive() -> None:
             if target == CONTROLLER:
                 assert self.to_controller is not None
-                self.traffic.received.append(Received(self.world.now_us, target, message, {}))
+                if self.traffic is not None:
+                    self.traffic.received.append(Received(self.world.now_us, target, message, {}))
                 self.to_controller(message)
             elif (node := self.nodes[cast(int, target)]).machine.process is None:
                 return
@@ -352,8 +355,8 @@ class ProjectRun:
         self._rate_checked_us = now_us
 
     def _end_storm(self, node: int, text: str) -> None:
-        if not self.is_over:
-            diagnosis = self._diagnosis_of(Wait(max(0, self.world.now_us - 2 * STORM_US), self.world.now_us, has_timed_out=True))
+        wait = Wait(max(0, self.world.now_us - 2 * STORM_US), self.world.now_us, has_timed_out=True)
+        if not self.is_over and (diagnosis := self._diagnosis_of(wait)) is not None:
             stall = diagnosis.storm(node)
             self._end(stall.node, "too-many-steps", PROGRESS, joined(" ", [text, _text_of(stall)]), diagnosis.exchange(stall.hosts))
             if stall.key != "cause-unknown" and self.first_damage is not None:
@@ -361,7 +364,11 @@ class ProjectRun:
         if self.code.running_line():
             raise UsageError("")  # The student's code may be in a loop that sends.
 
-    def _diagnosis_of(self, wait: Wait) -> Diagnosis:
+    def _diagnosis_of(self, wait: Wait) -> Diagnosis | None:
+        """Returns the diagnosis of a wait. Without the traffic there is none, and the run ends."""
+        if self.traffic is None:
+            self.lacks_traffic = self.is_over = True
+            return None
         running = [node.id for node in self.nodes.values() if node.is_running]
         with_timers = [node for node in running if self.favoured in (None, node) and node not in self.without_timers]
         return self.diagnosis(self.checker, self.traffic, wait, with_timers=with_timers)

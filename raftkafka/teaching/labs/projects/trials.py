@@ -126,21 +126,29 @@ class Trials:
 
         def play(schedule: Schedule, after_move: Callable[[Player], None]) -> tuple[ProjectRun, Player]:
             node_count = project.node_counts[schedule.seed % len(project.node_counts)]
-            for run in self._attempts(stage=stage, seed=schedule.seed, node_count=node_count, records=records):
+            for run in self._attempts(stage=stage, seed=schedule.seed, node_count=node_count, records=records, is_search=True):
                 player = project.player(run, schedule)
                 run.play(partial(player.play, after_move))
             return run, player
 
         return play
 
-    def _attempts(self, *, stage: int, seed: int, node_count: int, records: bool) -> Iterator[ProjectRun]:
-        """Yields new runs for the caller to play, until the nodes of one have shared no state. That is nearly always the first."""
+    def _attempts(self, *, stage: int, seed: int, node_count: int, records: bool, is_search: bool = False) -> Iterator[ProjectRun]:
+        """Yields new runs for the caller to play, until the result of one is valid. That is nearly always the first.
+
+        A run is void if its nodes may have shared state. A run of the search is also void if it stalls: to save time, the search keeps
+        the traffic that explains a stall only when it repeats such a run.
+        """
+        keeps_traffic = records or not is_search
         while True:
             run = ProjectRun(self._code, self._project.checker, stage=stage, seed=seed, node_count=node_count, records=records)
             run.diagnosis = RaftDiagnosis if isinstance(run.checker, RaftChecker) else KafkaDiagnosis
+            if not keeps_traffic:
+                run.traffic = None
             yield run
-            if not self._code.libraries.must_repeat_run:
+            if not (run.lacks_traffic or self._code.libraries.must_repeat_run):
                 return
+            keeps_traffic = True
 
 
 def _schedule_trial(stage: int, schedule: Schedule) -> Trial:

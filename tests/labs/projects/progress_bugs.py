@@ -154,6 +154,13 @@ PROGRESS_BUGS = [
         {RECORDS: f"        if follower not in self.isr: return\n{RECORDS}"},
         node=1,
     ),
+    ProgressBug(
+        "replicates only committed records, and commits alone",
+        "kafka_with_replaced_proposals",
+        "healthy-partition",
+        "isr-unstable",
+        {"self.disk.log[offset:], ": "self.disk.log[offset : self.disk.high_watermark], "},
+    ),
     ProgressBug("drops every response", KAFKA, "healthy-partition", "records-not-appended", {"_offset != len(log)": "_offset == len(log)"}),
     ProgressBug(
         "asks at once for what it drops", KAFKA, "healthy-partition", "records-not-appended", {"log.extend(response.records)": "pass"}

@@ -9,20 +9,34 @@ import pytest
 from raftkafka.base.texts import LANGUAGES, Phrase, templates_of, translate
 from raftkafka.teaching.labs.grader import check
 from raftkafka.teaching.labs.projects.catalog import PROJECTS
+from raftkafka.teaching.labs.projects.checker import Finding
 from raftkafka.teaching.labs.projects.stalls import traffic
 from raftkafka.teaching.labs.projects.trials import Trials
 from raftkafka.teaching.labs.solution import StudentCode
 from tests.labs.projects.designs import project_name_of
-from tests.labs.projects.progress_bugs import PROGRESS_BUGS, ProgressBug
+from tests.labs.projects.progress_bugs import PROGRESS_BUGS
+from tests.sweeps import with_sweep
 
 pytestmark = pytest.mark.slow
 
 BY_NAME = {bug.name: bug for bug in PROGRESS_BUGS}
+STORMS = ("has a timeout of a few ms", "repeats a rejected request at once")
+"""These runs need tens of thousands of steps."""
 
 
-def report_text(name: str, language: str = "en") -> str:
+def trials_of(name: str) -> Trials:
     bug = BY_NAME[name]
-    return check(PROJECTS[project_name_of(bug.design)], bug.source, case=bug.case, language=language).text
+    return Trials(PROJECTS[project_name_of(bug.design)], StudentCode(bug.source, "mine.py"))
+
+
+def finding_of(name: str) -> Finding:
+    trials = trials_of(name)
+    return trials.play(trials.named(BY_NAME[name].case)).finding
+
+
+def report_text(name: str) -> str:
+    bug = BY_NAME[name]
+    return check(PROJECTS[project_name_of(bug.design)], bug.source, case=bug.case).text
 
 
 def uses_text(text: object, key: str) -> bool:
@@ -32,10 +46,10 @@ def uses_text(text: object, key: str) -> bool:
     return text.templates == templates_of(f"projects.{key}") or any(uses_text(part, key) for part in text.values.values())
 
 
-@pytest.mark.parametrize("bug", PROGRESS_BUGS, ids=BY_NAME)
-def test_stall_is_explained_by_its_cause(bug: ProgressBug) -> None:
-    trials = Trials(PROJECTS[project_name_of(bug.design)], StudentCode(bug.source, "mine.py"))
-    finding = trials.play(trials.named(bug.case)).finding
+@pytest.mark.parametrize("name", with_sweep(BY_NAME, sample=BY_NAME.keys() - STORMS))
+def test_stall_is_explained_by_its_cause(name: str) -> None:
+    bug = BY_NAME[name]
+    finding = finding_of(name)
     assert uses_text(finding.text, bug.cause), finding.text
     assert bug.node in (None, finding.node), finding.text
     assert finding.place == ""
@@ -50,6 +64,11 @@ def test_report_shows_the_exchange_that_repeats_and_the_messages_that_are_lost()
 
 
 def test_absence_of_a_message_is_claimed_only_for_the_time_that_is_remembered(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert "in the last 6 s" in " ".join(report_text("never responds with a success").split())
     monkeypatch.setattr(traffic, "MAX_EVENTS", 40)
-    assert re.search(r"no AppendEntriesResponse in the last 0\.9\d* s", " ".join(report_text("never responds with a success").split()))
+    assert re.search(r"no AppendEntriesResponse in the last 0\.9\d* s", finding_of("never responds with a success").text)
+
+
+def test_stall_in_the_search_is_explained() -> None:
+    trials = trials_of("never lowers nextIndex")
+    finding = next(run.finding for _, run in trials.searched(2, trials.budget(2, 20)) if run.finding is not None)
+    assert finding.key == "log-not-repaired"

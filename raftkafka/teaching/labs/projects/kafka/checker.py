@@ -121,6 +121,8 @@ class KafkaChecker(Checker):
         kept, watermark = common_length(before["log"], node.log), node.stored["high_watermark"]
         if before["log"] != node.log:
             self._check_epoch_of_change(node)
+        if kept < len(before["log"]) and (metadata := self._own_metadata(node)) is not None:
+            self.evidence.leaderships[metadata.leader_epoch].has_truncated = True
         if kept < common_length(before["log"], self.committed) and node.id in self._electable():
             self.report.mistake(node.id, "truncated-committed", offset=kept, entry=short(before["log"][kept]))
         for offset in range(kept, len(node.log)):
@@ -214,7 +216,8 @@ class KafkaChecker(Checker):
             fetched = self.evidence.fetched(metadata, joining)
             if fetched < required:
                 values = {"watermark": node.stored["high_watermark"], "start": leadership.start_offset, "epoch": metadata.leader_epoch}
-                self.report.mistake(node.id, "join-not-supported", follower=name_of(joining), fetched=fetched, **values)
+                key = "join-after-own-truncation" if leadership.has_truncated else "join-not-supported"
+                self.report.mistake(node.id, key, follower=name_of(joining), fetched=fetched, **values)
         now_us = self.controller.now_us
         for leaving in sorted(set(metadata.isr) - set(isr) - {node.id}):
             if not leadership.may_remove(leaving, now_us):

@@ -42,6 +42,8 @@ class Leadership:
     """When each follower last caught up after it had lagged."""
     leaving: set[int] = attrs.field(factory=set)
     """The members of the ISR whose removal the leader has proposed. It may propose that again if the controller rejects it."""
+    has_truncated: bool = False
+    """Whether the leader has removed records from its own log."""
 
     def caught_up(self, follower: int, now_us: int) -> None:
         """Records that a follower has fetched from the log end offset."""

@@ -26,6 +26,8 @@ class KafkaDiagnosis(Diagnosis):
 
     def explained(self, stall: Stall) -> Stall:
         leader, node = self.checker.controller.leader, stall.node or 0
+        if stall.key in ("record-not-appended", "record-not-acknowledged") and self._has_had_no_followers(node):
+            return Stall(node, "isr-unstable", stall.values)
         if stall.key not in _EXPLAINED:  # The others are about a response to a client, which no message between brokers explains.
             return Stall(node, stall.key, stall.values, (node,))
         if leader is None or not self._knows_epoch(leader):
@@ -126,6 +128,10 @@ class KafkaDiagnosis(Diagnosis):
         return next(filter(None, causes), Stall(leader, "watermark-stuck", values, (leader, *members)))
 
     # The ISR
+
+    def _has_had_no_followers(self, leader: int) -> bool:
+        """Returns whether the ISR was too small at some time. A leader is then right to reject a record."""
+        return any(len(each.message.isr) < MIN_INSYNC_REPLICAS for each in self.received(CONTROLLER, leader))
 
     def _why_not_removed(self, leader: int, follower: int) -> Stall:
         if (stall := self._broken_proposal(leader)) is not None:

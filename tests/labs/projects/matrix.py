@@ -5,6 +5,7 @@ It prints one line for each solution, and exits with 1 if the grader has judged 
     caught      a bug or mutant fails a run
     SURVIVED    a bug or mutant scores 100, and has no reason
     REJECTED    a design, or a bug or mutant that has a reason, fails a run
+    MISLED      a bug fails a run, but `explanations.toml` does not list that explanation for it
 """
 
 from __future__ import annotations
@@ -26,9 +27,9 @@ import attrs
 from raftkafka.teaching.labs.projects.catalog import PROJECTS
 from raftkafka.teaching.labs.projects.grader import first_failure
 from tests.labs.projects.designs import SOLUTIONS
-from tests.labs.projects.variants import Variant, harmless_reasons, variants
+from tests.labs.projects.variants import Variant, explanations, harmless_reasons, variants
 
-WRONG_VERDICTS = ("SURVIVED", "REJECTED")
+WRONG_VERDICTS = ("SURVIVED", "REJECTED", "MISLED")
 
 
 @attrs.frozen
@@ -37,6 +38,11 @@ class Result:
 
     failure: str
     cpu_seconds: float
+
+    @property
+    def key(self) -> str:
+        """The key of the failure's explanation."""
+        return self.failure.rpartition(", ")[2]
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -52,6 +58,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     counts: Counter[str] = Counter()
     for variant, result in _results(selected, jobs=options.jobs, results_file=options.results):
         verdict = verdict_of(result, is_correct=variant.kind == "correct" or (variant.design, variant.name) in reasons)
+        if verdict == "caught" and variant.kind == "bug" and result.key not in explanations().get((variant.project, variant.name), ()):
+            verdict = "MISLED"
         line = f"{verdict:9} {result.cpu_seconds:5.1f} s  {variant.design}: {variant.name}  [{result.failure or 'score 100'}]"
         print(line, flush=True)
         counts[verdict] += 1

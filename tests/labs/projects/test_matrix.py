@@ -8,11 +8,12 @@ from types import SimpleNamespace
 
 import pytest
 
+from raftkafka.base.texts import templates_of
 from tests.labs.projects import matrix
 from tests.labs.projects.bugs import BUG_KINDS
 from tests.labs.projects.designs import SOLUTIONS, bug, project_name_of
 from tests.labs.projects.mutants import mutants
-from tests.labs.projects.variants import Variant, harmless_reasons, variants
+from tests.labs.projects.variants import Variant, explanations, harmless_reasons, variants
 
 FAILURE = SimpleNamespace(stage=2, case="figure-8", finding=SimpleNamespace(key="commit-of-old-term"))
 NODE = """
@@ -33,6 +34,12 @@ def test_every_bug_fits_its_designs_and_has_no_unused_edit(project: str) -> None
         used = [kind.edit_for(design) for design in designs if kind.applies_to(design)]
         assert [edit for edit in kind.edits if edit not in used] == [], kind.name
         assert set(kind.only or ()) <= set(designs), kind.name
+
+
+def test_every_bug_has_explanations_that_exist() -> None:
+    assert explanations().keys() == {(project, kind.name) for project, kinds in BUG_KINDS.items() for kind in kinds}
+    keys = {key for keys in explanations().values() for key in keys} - {"error"}
+    assert [key for key in keys if not templates_of(key if "." in key else f"projects.{key}")] == []
 
 
 def test_bug_that_fits_no_line_of_a_design_is_an_error() -> None:
@@ -71,6 +78,7 @@ def use_variant(monkeypatch: pytest.MonkeyPatch, *, kind: str, reason_for: str |
     """Makes the matrix consist of one variant with the name "one", for which the grader finds this failure."""
     monkeypatch.setattr(matrix, "variants", lambda: [Variant("raft", "raft", "one", "", kind)])
     monkeypatch.setattr(matrix, "harmless_reasons", lambda: {("raft", reason_for): "It only costs time."} if reason_for else {})
+    monkeypatch.setattr(matrix, "explanations", lambda: {("raft", "one"): [FAILURE.finding.key]})
     monkeypatch.setattr(matrix, "first_failure", lambda project, source: failure)
 
 
@@ -80,6 +88,7 @@ def use_variant(monkeypatch: pytest.MonkeyPatch, *, kind: str, reason_for: str |
         ("correct", None, None, "passed", 0),
         ("correct", None, FAILURE, "REJECTED", 1),
         ("bug", None, FAILURE, "[stage 2, figure-8, commit-of-old-term]", 0),
+        ("bug", None, SimpleNamespace(stage=2, case="figure-8", finding=SimpleNamespace(key="no-votes")), "MISLED", 1),
         ("mutant", None, None, "SURVIVED", 1),
         ("mutant", "one", None, "passed", 0),
         ("mutant", "one", FAILURE, "REJECTED", 1),

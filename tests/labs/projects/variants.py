@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import tomllib
 from collections.abc import Iterator
 from pathlib import Path
@@ -12,6 +13,7 @@ from tests.labs.projects.designs import SOLUTIONS, project_name_of
 from tests.labs.projects.mutants import mutants
 
 SURVIVORS = Path(__file__).with_name("survivors.toml")
+EXPLANATIONS = Path(__file__).with_name("explanations.toml")
 
 
 class Variant(NamedTuple):
@@ -36,6 +38,13 @@ def variants() -> Iterator[Variant]:
     for design, project in projects.items():
         for name, source in mutants(SOLUTIONS[design]).items():
             yield Variant(project, design, name, source, "mutant")
+
+
+@functools.cache
+def explanations() -> dict[tuple[str, str], list[str]]:
+    """Returns the keys of the explanations that are true of a bug, by its project and its name."""
+    tables = tomllib.loads(EXPLANATIONS.read_text(encoding="utf-8"))
+    return {(project, name): keys for project, table in tables.items() for name, keys in table.items()}
 
 
 def harmless_reasons() -> dict[tuple[str, str], str]:

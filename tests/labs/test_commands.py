@@ -258,6 +258,13 @@ def test_real_brokers_fail_over_with_a_students_election() -> None:
     assert not Path("clusters/lab").exists()
 
 
+def test_search_penalty_reaches_the_grader() -> None:
+    write("class/kim/raft.py", BUGS["raft: votes for every candidate"].source)
+    assert lab("grade", "class", "--stage", "1", "--seeds", "1", "--search-penalty", "100").exit_code == 0
+    (row,) = json.loads(Path("grades.json").read_text(encoding="utf-8"))
+    assert (row["score"], "at most 0 %" in row["report"]) == (0, True), row["report"]
+
+
 def test_repeated_stage_option_grades_all_the_stages() -> None:
     write("raft.py", BUGS["raft: never syncs"].source)
     done = lab("check", "--stage", "3", "--stage", "1", "--seeds", "0")

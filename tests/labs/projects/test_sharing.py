@@ -111,3 +111,12 @@ def test_only_a_file_or_a_socket_that_can_pass_data_is_flagged(
     report = played(at_start=at_start, for_message=for_message)
     assert report.status == status, report.text
     assert ("raft.py:" in report.summary) == (status == "flagged")
+
+
+def test_log_files_are_closed_after_a_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    opened = []
+    monkeypatch.setattr(logging, "on_open", lambda *handlers: opened.extend(handlers), raising=False)
+    setup = "import logging; logging.on_open(file := logging.FileHandler('debug.log')); logging.getLogger('node').addHandler(file)"
+    assert played(at_start=setup).passed
+    assert opened[-1].stream is None

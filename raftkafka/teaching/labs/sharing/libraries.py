@@ -12,6 +12,7 @@ from __future__ import annotations
 import builtins
 import contextlib
 import contextvars
+import logging
 import re
 import sys
 from collections.abc import Callable, Iterator, Sequence
@@ -34,6 +35,8 @@ class Libraries:
         self.must_repeat_run = False
         """Whether the processes of the last run may have shared state."""
         self.private: dict[int, Container] = {}
+        self.states: list[PrivateState] = []
+        """The processes of the current run."""
         self._names = frozenset(re.findall(r"\w+", source))
         self._imports: dict[Import, None] = dict.fromkeys((name, ()) for name in ("builtins", *_IMPORT_BY_FUNCTION.findall(source)))
         self._has_new_imports = True
@@ -52,6 +55,8 @@ class Libraries:
         try:
             yield
         finally:
+            while self.states:
+                self.states.pop().close_log_files()
             if not _are_equal(self._live, self._before):
                 self._undo_changes()
 
@@ -94,6 +99,14 @@ class PrivateState:
         self._containers = list(libraries.private.values())
         self._contents: dict[Container, Any] = {}
         self._context = contextvars.Context()  # `decimal`, for example, keeps its settings there.
+        libraries.states.append(self)
+
+    def close_log_files(self) -> None:
+        """Closes the files that the process logs to, as its exit would. The processes of a search would use up the file descriptors."""
+        if self._contents:
+            for handler in self.call(_file_handlers) - _file_handlers():
+                with contextlib.suppress(Exception):  # The handler may be of the student's own class.
+                    handler.close()
 
     def call(self, action: Callable[[], Any]) -> Any:
         """Runs an action while the libraries have the state of this process."""
@@ -110,6 +123,11 @@ class PrivateState:
                 if not _are_equal(container.live, original):
                     self._contents[container] = container.copy()
                     container.assign(original)
+
+
+def _file_handlers() -> set[logging.FileHandler]:
+    loggers = [each for each in (logging.root, *logging.root.manager.loggerDict.values()) if isinstance(each, logging.Logger)]
+    return {handler for logger in loggers for handler in logger.handlers if isinstance(handler, logging.FileHandler)}
 
 
 def _are_equal(contents: Any, copy: Any) -> bool:

@@ -258,7 +258,7 @@ class LabActions:
 
     def _job(self, lab: str, source: str, file_name: str, *, seeds: int) -> Job:
         exercise = self._labs.get(lab)
-        stage_count = len(self._stages or exercise.stages) if isinstance(exercise, Project) else 1
+        stage_count = len(self._stages or exercise.required_stages) if isinstance(exercise, Project) else 1
         return Job(
             lab=lab,
             source=source,

@@ -79,9 +79,9 @@ search_penalty_option = click.option(
 stage_option = click.option(
     "--stage",
     "stages",
-    type=click.IntRange(1, 3),
+    type=click.IntRange(1, 4),
     multiple=True,
-    help="Grade only this stage of a project. Repeat it for more. Default: all three.",
+    help="Grade only this stage of a project. Repeat it for more. Default: stages 1 to 3. Stage 4 of raft is optional.",
 )
 
 

@@ -44,7 +44,7 @@ class Standing(NamedTuple):
 
 
 class Reporter(Protocol):
-    """Receives what a checker finds. `key` names a text in `projects.toml`, and `values` fill it."""
+    """Receives what a checker finds. `key` names a text (see `text_id`), and `values` fill it."""
 
     def mistake(self, node: int, key: str, /, *, kind: str = SAFETY, **values: object) -> None: ...
 
@@ -61,6 +61,8 @@ class Checker:
     SUBJECT: ClassVar[str]
     """The name of the log in the viewer."""
     EMPTY_DISK: ClassVar[Mapping[str, Any]]
+    UNTYPED_ON_DISK: ClassVar[frozenset[str]] = frozenset()
+    """The attributes of the disk whose values the checker validates itself. All others but the log are integers."""
     REQUIRED_FIELDS: ClassVar[Mapping[str, Mapping[str, type]]]
     """The fields that the checks read from each type of message."""
     KEEPS_ORDER: ClassVar[bool]
@@ -71,6 +73,24 @@ class Checker:
         self.report = report
         self.stage = stage
         self.requires_sync = False
+        self.log_limit: int | None = None
+        """How many applied entries a node may keep in its log, or None if the project has no snapshots."""
+
+    def stored_form(self, node: Node, written: dict[str, Any]) -> dict[str, Any]:
+        """Returns the next value of `node.stored` for a disk that the student's code has written. Its log includes discarded entries."""
+        return written
+
+    def written_form(self, stored: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Reverses `stored_form`: returns a disk as the student's code sees it."""
+        return stored
+
+    def shown_form(self, stored: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Returns a disk as the student's code sees it, without the attributes that only a later stage uses."""
+        return stored
+
+    def log_start_of(self, node: Node) -> int:
+        """Returns how many entries at the start of `node.log` the node has discarded."""
+        return 0
 
     def started(self, node: Node, *, lost_power: bool) -> None:
         """A process has started, and the student's `__init__` is about to run."""
@@ -96,6 +116,13 @@ class Checker:
 
     def applied(self, node: Node, index: int, command: str | None) -> None: ...
 
+    def snapshot_taken(self, node: Node) -> object:
+        """Returns the state of a node's state machine. Only a project with a `log_limit` needs this."""
+        raise NotImplementedError
+
+    def restored(self, node: Node, state: object) -> None:
+        """A node replaces the state of its state machine."""
+
     def disk_changed(self, node: Node, before: Mapping[str, Any]) -> None:
         """`node.stored` has changed from `before`, or has been synced."""
 
@@ -106,6 +133,11 @@ class Checker:
     def state_of(self, node: Node) -> ReplicaState:
         """Returns the state of a node for the viewer."""
         raise NotImplementedError
+
+
+def text_id(key: str) -> str:
+    """Returns the id of a finding's text. A key that does not name its catalogue is in `projects.toml`."""
+    return key if "." in key else f"projects.{key}"
 
 
 def common_length(one: list[Entry], other: list[Entry]) -> int:

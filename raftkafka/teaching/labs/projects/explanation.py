@@ -13,11 +13,12 @@ from raftkafka.simulation.events import US_PER_MS, US_PER_SECOND
 from raftkafka.teaching.labs.failure_page import SHOWN_US
 from raftkafka.teaching.labs.projects.attributes import PER_NODE, Key
 from raftkafka.teaching.labs.projects.causes import Cause, causal_chain
+from raftkafka.teaching.labs.projects.checker import Checker
 from raftkafka.teaching.labs.projects.interface import name_of
 from raftkafka.teaching.labs.projects.recorder import Failure, Line, Recorder
 from raftkafka.teaching.labs.projects.run import ProjectRun
 from raftkafka.teaching.labs.projects.steps import Change, Step
-from raftkafka.teaching.labs.projects.value_text import log_text
+from raftkafka.teaching.labs.projects.value_text import log_text, value_text
 from raftkafka.teaching.labs.report import WIDTH, paragraph
 from raftkafka.trace.buffer import in_all_languages
 from raftkafka.trace.focus import Focus
@@ -55,9 +56,9 @@ def explanation_lines(run: ProjectRun, language: str) -> Iterator[str]:
         yield from _attribute_lines(recorder.step_log.values_after(failure.step), failure.step, language)
     yield from ("", paragraph(say("projects.disks-heading", language)))
     for node, (stored, synced) in recorder.disks.items():
-        yield f"  {name_of(node)}  {_disk_text(stored, run.checker.EMPTY_DISK)}"
+        yield f"  {name_of(node)}  {_disk_text(stored, run.checker)}"
         if run.checker.requires_sync and synced != stored:
-            yield f"      {say('projects.last-sync', language)}  {_disk_text(synced, run.checker.EMPTY_DISK)}"
+            yield f"      {say('projects.last-sync', language)}  {_disk_text(synced, run.checker)}"
 
 
 def viewer_data(run: ProjectRun, *, title: str, language: str) -> dict[str, Any]:
@@ -163,5 +164,6 @@ def _text(line: Line, language: str) -> str:
     return "\n".join([wrapped, *(DETAIL_INDENT + detail.strip() for detail in details)])
 
 
-def _disk_text(disk: Mapping[str, Any], names: Mapping[str, Any]) -> str:
-    return "  ".join(f"{name}={log_text(disk[name]) if name == 'log' else disk[name]}" for name in names)
+def _disk_text(stored: Mapping[str, Any], checker: Checker) -> str:
+    disk = checker.shown_form(stored)
+    return "  ".join(f"{name}={(log_text if name == 'log' else value_text)(disk[name])}" for name in checker.EMPTY_DISK if name in disk)

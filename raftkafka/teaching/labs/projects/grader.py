@@ -66,7 +66,7 @@ def check_project(
     case: str | None = None,
     search_penalty: int = DEFAULT_SEARCH_PENALTY,
 ) -> Report:
-    """Returns the report for these stages, or for all if there are none. Raises `SolutionError` if the file is not valid Python.
+    """Returns the report for these stages, or else for the required ones. Raises `SolutionError` if the file is not valid Python.
 
     `seeds` is the number of random runs, and the budget of the search grows with it. With `case`, only the run of that name is played,
     whatever `stages` and `seeds` are.
@@ -75,7 +75,7 @@ def check_project(
     grading = _Grading(project, code, language, search_penalty)
     if case is not None:
         return _with_channel_flagged(grading.single_run_report(case), code, language)
-    graded = stages or range(1, len(project.stages) + 1)
+    graded = stages or project.required_stages
     rows: list[str] = []
     for number in graded:
         for row in grading.grade_stage(number, seeds):
@@ -85,10 +85,10 @@ def check_project(
     return _with_channel_flagged(grading.report(rows, score, only_stages=stages), code, language)
 
 
-def first_failure(project: Project, source: str, *, seeds: int = DEFAULT_SEEDS) -> FirstFailure | None:
+def first_failure(project: Project, source: str, *, seeds: int = DEFAULT_SEEDS, stages: Sequence[int] = ()) -> FirstFailure | None:
     """Plays the runs of `check_project`, the cheapest first, until one fails. Returns None exactly if the solution scores 100."""
     trials = Trials(project, StudentCode(source, project.file_name))
-    stages = range(1, len(project.stages) + 1)
+    stages = stages or project.required_stages
     budgets = {stage: trials.budget(stage, seeds) for stage in reversed(stages) if seeds}
 
     def runs() -> Iterator[tuple[Trial, ProjectRun]]:

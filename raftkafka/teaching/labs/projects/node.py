@@ -10,7 +10,10 @@ from raftkafka.teaching.labs.projects.interface import Entry, Message, copied
 
 
 class Node:
-    """`stored` is the content of the disk as last seen, and `synced` is what a power failure would leave. Neither is changed in place."""
+    """`stored` is the content of the disk as last seen, and `synced` is what a power failure would leave. Neither is changed in place.
+
+    The log in both begins with the first entry, even if the node has replaced its start with a snapshot (`Checker.stored_form`).
+    """
 
     def __init__(self, node_id: int, machine: Machine, empty_disk: Mapping[str, Any]) -> None:
         self.id = node_id

@@ -105,7 +105,9 @@ class Process:
         """The timers that are overdue, and whether each is a long one."""
         self._solution: Any = None
         self._lost_power = node.recover()
-        self._disk = Disk(copied(node.stored), self._sync)
+        self._written = run.checker.written_form(node.stored)
+        """The values of the disk that the checker has seen last."""
+        self._disk = Disk(copied(self._written), self._sync)
 
     def start(self, now_ms: int, wall_ms: int) -> None:
         run, node = self._run, self._node
@@ -189,6 +191,9 @@ class Process:
             send, respond, apply = self._send, self._respond, self._apply
             set_timer, cancel_timer = self._set_timer, self._cancel_timer
             now = staticmethod(lambda: self._run.world.now_us // US_PER_MS)
+            if self._run.checker.log_limit is not None:
+                log_limit = self._run.checker.log_limit
+                snapshot, restore = self._snapshot, self._restore
 
         return Env()
 
@@ -214,16 +219,19 @@ class Process:
     def _show_disk(self) -> None:
         """Shows the checker how the student's code has changed the disk."""
         node, current = self._node, values_of(self._disk)
-        if current == node.stored:
+        if current == self._written:
             return
         log = current.pop("log", None)
         if not isinstance(log, list):
             raise UsageError(phrase("projects.not-a-list", what="disk.log", value=short(log)))
-        require_entries(log[len(node.log) :] if log[: len(node.log)] == node.log else log, "disk.log")
-        for name, empty in self._run.checker.EMPTY_DISK.items():
-            if name != "log" and type(current.get(name)) not in (int, type(empty)):
+        checker, old_log = self._run.checker, self._written["log"]
+        require_entries(log[len(old_log) :] if log[: len(old_log)] == old_log else log, "disk.log")
+        for name, empty in checker.EMPTY_DISK.items():
+            if name != "log" and name not in checker.UNTYPED_ON_DISK and type(current.get(name)) not in (int, type(empty)):
                 raise UsageError(phrase("projects.not-an-integer", what=f"disk.{name}", value=short(current.get(name))))
-        before, node.stored = node.stored, {**copied(current), "log": list(log)}
+        written = {**copied(current), "log": list(log)}
+        before, node.stored = node.stored, checker.stored_form(node, written)
+        self._written = written
         if self._run.recorder is not None:
             self._run.recorder.disk_changed(node, before)
         self._run.is_checking_disk = True
@@ -273,6 +281,15 @@ class Process:
         if self._run.recorder is not None:
             self._run.recorder.applied(self._node.id, index, command)
         self._run.checker.applied(self._node, index, command)
+
+    def _snapshot(self) -> object:
+        # This and `_restore` do not show the disk, because a node calls them between its changes of the snapshot and of the log.
+        return self._run.checker.snapshot_taken(self._node)
+
+    def _restore(self, state: object) -> None:
+        if self._run.recorder is not None:
+            self._run.recorder.restored(self._node.id, state)
+        self._run.checker.restored(self._node, state)
 
     def _set_timer(self, name: Hashable, ms: float) -> None:
         if not isinstance(ms, int | float) or not 0 <= ms < NEVER_MS:

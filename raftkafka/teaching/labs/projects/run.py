@@ -21,7 +21,7 @@ from raftkafka.simulation.faults import ACTIONS, Fault, FaultPlan, Nemesis
 from raftkafka.simulation.network import NetworkSettings
 from raftkafka.simulation.world import World, WorldSettings
 from raftkafka.teaching.labs.contracts import PROGRESS, SAFETY
-from raftkafka.teaching.labs.projects.checker import Checker, Finding
+from raftkafka.teaching.labs.projects.checker import Checker, Finding, text_id
 from raftkafka.teaching.labs.projects.interface import CLIENT, CONTROLLER, Disk, Host, Message, name_of, number_of
 from raftkafka.teaching.labs.projects.node import Node
 from raftkafka.teaching.labs.projects.process import Process, Watcher, deliver
@@ -70,7 +70,7 @@ def _deliver_all(target: Host, message: Message) -> Sequence[int]:
 
 
 def _text_of(stall: Stall) -> str:
-    return phrase(f"projects.{stall.key}", node=name_of(stall.node or ""), **stall.values)
+    return phrase(text_id(stall.key), node=name_of(stall.node or ""), **stall.values)
 
 
 class ProjectRun:
@@ -174,7 +174,7 @@ class ProjectRun:
 
     def mistake(self, node: int, key: str, /, *, kind: str = SAFETY, **values: object) -> None:
         if self.first_mistake is None and not self.is_over:
-            text = phrase(f"projects.{key}", node=name_of(node), **values)
+            text = phrase(text_id(key), node=name_of(node), **values)
             self.first_mistake = self._found(node, key, kind, text)
             self.world.heap.schedule_after(AFTERMATH_MS * US_PER_MS, partial(setattr, self, "is_over", True))
 

@@ -88,7 +88,8 @@ class Step:
 class StepLog:
     """The steps of one run, in order. `running` is the step that has begun and not yet ended."""
 
-    def __init__(self, node_ids: Collection[int]) -> None:
+    def __init__(self, node_ids: Collection[int], shown_form: Callable[[Mapping[str, Any]], Mapping[str, Any]]) -> None:
+        self._shown_form = shown_form
         self.steps: list[Step] = []
         self.running: Step | None = None
         self._reader = AttributeReader(node_ids)
@@ -185,8 +186,9 @@ class StepLog:
         stored_before, before = self._disks.get(step.node, ({"log": []}, {}))
         if stored is stored_before:
             return
-        after = {Key(f"disk.{name}", is_on_disk=True): value_text(value) for name, value in stored.items() if name != "log"}
-        after[LOG] = before[LOG] if before and stored["log"] == stored_before["log"] else log_text(stored["log"])
+        shown = self._shown_form(stored)
+        after = {Key(f"disk.{name}", is_on_disk=True): value_text(value) for name, value in shown.items() if name != "log"}
+        after[LOG] = before[LOG] if before and shown["log"] == self._shown_form(stored_before)["log"] else log_text(shown["log"])
         self._disks[step.node] = stored, after
         step.changes |= _changes(before, after)
         step.truncates_log = common_length(stored_before["log"], stored["log"]) < len(stored_before["log"])

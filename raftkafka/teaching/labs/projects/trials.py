@@ -44,7 +44,7 @@ class Trial:
     def description(self, *, is_shrunk: bool) -> str:
         """Returns a phrase that says what happens in the run."""
         if isinstance(self.case, Case):
-            return phrase(f"projects.case-{self.case.name}")
+            return phrase(f"{self.case.catalogue}.case-{self.case.name}")
         if isinstance(self.case, Schedule):
             return phrase("projects.search-run" if self.case.moves else "projects.search-batch-run", count=self.case.burst)
         return phrase("projects.random-run" if is_shrunk else "labs.random-run", seed=self.seed, count=len(self.case.plan.faults))
@@ -127,7 +127,7 @@ class Trials:
         def play(schedule: Schedule, after_move: Callable[[Player], None]) -> tuple[ProjectRun, Player]:
             node_count = project.node_counts[schedule.seed % len(project.node_counts)]
             for run in self._attempts(stage=stage, seed=schedule.seed, node_count=node_count, records=records, is_search=True):
-                player = project.player(run, schedule)
+                player = (project.stages[stage - 1].player or project.player)(run, schedule)
                 run.play(partial(player.play, after_move))
             return run, player
 

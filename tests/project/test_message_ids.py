@@ -31,6 +31,7 @@ COMPUTED = {
     "nodes": r"[\w-]+\.(.+)",
     "plan": r"(.+)",
     "projects": r"(?:case|fault|verdict)-(.+)|(raft|kafka-replication)-(?:title|stage-\d)|(.+)",
+    "snapshots": r"(?:case-)?(.+)",
     "terminal": r"(?:role-)?(.+)",
     "violations": r"named\.(.+)",
 }

@@ -10,7 +10,16 @@ from pathlib import Path
 
 import attrs
 
-SOLUTIONS = {path.stem: path.read_text(encoding="utf-8") for path in sorted(Path(__file__).with_name("solutions").glob("*.py"))}
+
+def _sources_in(folder: Path) -> dict[str, str]:
+    return {path.stem: path.read_text(encoding="utf-8") for path in sorted(folder.glob("*.py"))}
+
+
+SOLUTIONS = _sources_in(Path(__file__).with_name("solutions"))
+"""The designs that solve the required stages of a project."""
+SNAPSHOT_SOLUTIONS = _sources_in(Path(__file__).with_name("solutions") / "snapshots")
+"""Each design of the Raft project, with its own solution of the optional stage 4."""
+DESIGNS = SOLUTIONS | SNAPSHOT_SOLUTIONS
 
 Edit = Mapping[str, str]
 """Maps texts of a design, each of which occurs exactly once, to their replacements."""
@@ -18,11 +27,11 @@ Edit = Mapping[str, str]
 
 def project_name_of(design: str) -> str:
     """Returns the name in the design's first line, `# lab: NAME`."""
-    return SOLUTIONS[design].split()[2]
+    return DESIGNS[design].split()[2]
 
 
 def edited(solution: str, *edits: tuple[str, str]) -> str:
-    source = SOLUTIONS[solution]
+    source = DESIGNS[solution]
     for old, new in edits:
         assert source.count(old) == 1, f"{solution} has {old!r} {source.count(old)} times"
         source = source.replace(old, new)
@@ -50,7 +59,7 @@ class BugKind:
     def edit_for(self, design: str) -> Edit:
         """Returns the first edit whose texts are all in the design. Raises `LookupError` if there is none."""
         for edit in self.edits:
-            if all(old in SOLUTIONS[design] for old in edit):
+            if all(old in DESIGNS[design] for old in edit):
                 return edit
         raise LookupError(f"No edit of the bug {self.name!r} fits {design}. Add one, or name the bug's designs in `only`.")
 

@@ -29,6 +29,8 @@ def _raft_label(message: Message) -> str:
     if message.type == "AppendEntries":
         first, last = message.prev_log_index + 1, message.prev_log_index + len(message.entries)
         return "heartbeat" if last < first else f"index {first}" if first == last else f"index {first}–{last}"
+    if message.type == "InstallSnapshot":
+        return f"index 1–{message.last_included_index}"
     outcome = next((name for name in ("success", "vote_granted") if name in fields), None)
     return f"{outcome}={bool(fields[outcome])}" if outcome else f"term {fields['term']}" if type(fields.get("term")) is int else ""
 

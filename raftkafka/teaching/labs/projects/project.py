@@ -14,14 +14,18 @@ from raftkafka.teaching.labs.projects.checker import Checker
 from raftkafka.teaching.labs.projects.run import ProjectRun
 from raftkafka.teaching.labs.projects.search.player import Player
 
+RandomRun = Callable[[ProjectRun, FaultPlan, int, int], None]
+"""Drives a run with a plan, for a duration in ms, and with a number of requests per second."""
+
 
 @attrs.frozen
 class Case:
-    """A scripted run. The text `projects.case-NAME` describes it."""
+    """A scripted run. The text `case-NAME` of its `catalogue` describes it."""
 
     name: str
     script: Callable[[ProjectRun], None]
     node_count: int = 3
+    catalogue: str = "projects"
 
 
 @attrs.frozen(kw_only=True)
@@ -34,6 +38,11 @@ class Stage:
     search_steps_per_seed: int
     """The budget of the search is this many steps for each random run, so that `--seeds` makes both shorter or longer."""
     has_writes: bool = True
+    is_optional: bool = False
+    """An optional stage is graded only if it is selected, so the score of the whole project does not depend on it."""
+    random_run: RandomRun | None = None
+    player: type[Player] | None = None
+    """These two replace those of the project in this stage."""
 
 
 @attrs.frozen(kw_only=True)
@@ -45,14 +54,18 @@ class Project:
     checker: type[Checker]
     stages: Sequence[Stage]
     node_counts: Sequence[int]
-    random_run: Callable[[ProjectRun, FaultPlan, int, int], None]
-    """Drives a run with a plan, for a duration in ms, and with a number of requests per second."""
+    random_run: RandomRun
     player: type[Player]
     """Plays the schedules of the search."""
 
     @property
     def file_name(self) -> str:
         return f"{self.name.replace('-', '_')}.py"
+
+    @property
+    def required_stages(self) -> list[int]:
+        """The numbers of the stages that are graded if none is selected."""
+        return [number for number, stage in enumerate(self.stages, 1) if not stage.is_optional]
 
     def title(self, language: str) -> str:
         return say(f"projects.{self.name}-title", language)

@@ -13,7 +13,7 @@ from raftkafka.base.texts import phrase
 from raftkafka.simulation.faults import Fault
 from raftkafka.simulation.world import World
 from raftkafka.teaching.labs.projects.checker import Checker, Finding, common_length
-from raftkafka.teaching.labs.projects.interface import CLIENT, Host, Message, name_of
+from raftkafka.teaching.labs.projects.interface import CLIENT, Entry, Host, Message, name_of
 from raftkafka.teaching.labs.projects.message_summaries import summary_of
 from raftkafka.teaching.labs.projects.node import Node
 from raftkafka.teaching.labs.projects.steps import Step, StepLog
@@ -78,7 +78,7 @@ class Recorder:
     def __init__(self, world: World, checker: Checker) -> None:
         self.lines: list[Line] = []
         self.disks: dict[int, tuple[Mapping[str, Any], Mapping[str, Any]]] = {}
-        self.step_log = StepLog(checker.nodes)
+        self.step_log = StepLog(checker.nodes, checker.shown_form)
         self.failures: list[Failure] = []
         self._timer: str | None = None
         """The timer that the next step handles."""
@@ -128,6 +128,9 @@ class Recorder:
     def applied(self, node: int, index: int, command: object) -> None:
         self._add(name_of(node), phrase("projects.applies", index=index, command=value_text(command)), Category.HIGH_WATERMARK)
 
+    def restored(self, node: int, state: object) -> None:
+        self._add(name_of(node), phrase("snapshots.restores", state=value_text(state)), Category.HIGH_WATERMARK)
+
     def synced(self, node: int) -> None:
         self._add(name_of(node), phrase("projects.syncs"))
 
@@ -140,13 +143,10 @@ class Recorder:
         self._add(name_of(host), text, Category.LEADER, notable=True)
 
     def disk_changed(self, node: Node, before: Mapping[str, Any]) -> None:
-        names = [name for name in self._checker.EMPTY_DISK if name != "log" and node.stored[name] != before[name]]
-        changes = [f"{name} = {node.stored[name]}" for name in names]
-        kept = common_length(before["log"], node.log)
-        if kept < len(before["log"]):
-            changes.append(f"del log[{kept}:]")
-        if kept < len(node.log):
-            changes.append(f"log += {value_text(node.log[kept:])}")
+        names = [name for name in self._checker.EMPTY_DISK if name != "log" and node.stored.get(name) != before.get(name)]
+        changes = [f"{name} = {value_text(node.stored.get(name))}" for name in names]
+        old_log, new_log = (self._checker.written_form(disk)["log"] for disk in (before, node.stored))
+        changes += _log_changes(old_log, new_log)
         if changes:
             self._add(name_of(node.id), phrase("projects.writes", changes="; ".join(changes)), Category.LOG)
 
@@ -200,3 +200,18 @@ class Recorder:
         if category is not None:
             where = "" if category in (Category.FAULT, Category.VIOLATION) else self._checker.SUBJECT
             self._buffer.event(TraceLine(at_us=self._world.now_us, who=host or "world", what=category, where=where, text=text))
+
+
+def _log_changes(before: list[Entry], after: list[Entry]) -> list[str]:
+    """Returns the Python statements that turn one value of `disk.log` into another."""
+    changes = []
+    if after and after[0] in before[1:] and after[0] != before[0]:
+        discarded = before.index(after[0])
+        changes.append(f"del log[:{discarded}]")
+        before = before[discarded:]
+    kept = common_length(before, after)
+    if kept < len(before):
+        changes.append(f"del log[{kept}:]")
+    if kept < len(after):
+        changes.append(f"log += {value_text(after[kept:])}")
+    return changes

@@ -103,11 +103,12 @@ class Trials:
             run, _ = self._schedule_player(trial.stage, records=records)(case, lambda player: None)
             return run
         node_count = case.node_count if isinstance(case, Case) else case.profile.node_count
+        random_run = project.stages[trial.stage - 1].random_run or project.random_run
         for run in self._attempts(stage=trial.stage, seed=trial.seed, node_count=node_count, records=records):
             if isinstance(case, Case):
                 run.play(partial(case.script, run))
             else:
-                run.play(partial(project.random_run, run, case.plan, case.profile.duration_ms, case.profile.workload.batches_per_second))
+                run.play(partial(random_run, run, case.plan, case.profile.duration_ms, case.profile.workload.batches_per_second))
         return run
 
     def shrunk(self, trial: Trial, failed: ProjectRun) -> Trial:

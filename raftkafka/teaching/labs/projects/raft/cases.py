@@ -12,9 +12,10 @@ from pathlib import Path
 
 from raftkafka.teaching.labs.projects.interface import Host, Message
 from raftkafka.teaching.labs.projects.project import Case, Project, Stage
-from raftkafka.teaching.labs.projects.raft.checker import RaftChecker
 from raftkafka.teaching.labs.projects.raft.driver import RaftDriver, random_run
 from raftkafka.teaching.labs.projects.raft.moves import RaftPlayer
+from raftkafka.teaching.labs.projects.raft.snapshots.cases import SNAPSHOTS
+from raftkafka.teaching.labs.projects.raft.snapshots.checker import SnapshotChecker
 from raftkafka.teaching.labs.projects.run import DELIVER, DROP, HOLD, ProjectRun, Rule, deliver_copies, deliver_late
 
 
@@ -316,7 +317,7 @@ _NETWORK_FAULTS = ("isolate", "isolate-in", "isolate-out", "cut", "cut-one-way",
 RAFT = Project(
     name="raft",
     folder=Path(__file__).parent,
-    checker=RaftChecker,
+    checker=SnapshotChecker,
     node_counts=(3, 5),
     random_run=random_run,
     player=RaftPlayer,
@@ -363,5 +364,6 @@ RAFT = Project(
                 Case("figure-8-with-crashes", partial(figure_8, fault="power-off"), 5),
             ),
         ),
+        SNAPSHOTS,
     ),
 )

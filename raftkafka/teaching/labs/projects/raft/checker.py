@@ -19,7 +19,9 @@ from raftkafka.teaching.labs.projects.raft.evidence import CommitEvidence, Sende
 from raftkafka.teaching.labs.solution import UsageError
 from raftkafka.trace.replica_states import QUORUM, RaftDetails, ReplicaState
 
-PAPER_TYPES = frozenset({"RequestVote", "RequestVoteResponse", "AppendEntries", "AppendEntriesResponse"})
+LEADER_REQUESTS = ("AppendEntries", "InstallSnapshot")
+REQUEST_TYPES = ("RequestVote", *LEADER_REQUESTS)
+PAPER_TYPES = frozenset({*REQUEST_TYPES, *(f"{name}Response" for name in REQUEST_TYPES)})
 CRASH_STAGE = 3
 """Before this stage no node crashes, so whatever is written counts as synced."""
 
@@ -56,6 +58,7 @@ class RaftChecker(Checker):
         self.leading: dict[int, int] = {}
         """The term of each node that acts as a leader now."""
         self.last_append: dict[int, Message] = {}
+        """The last AppendEntries or InstallSnapshot that each node has received."""
         self.committed: list[Entry] = []
         self.applied_index = dict.fromkeys(nodes, 0)
         self._evidence = CommitEvidence(nodes)
@@ -108,8 +111,8 @@ class RaftChecker(Checker):
         return SenderState(term, self._evidence.durable_logs[node.id], self._evidence.commit_index[node.id])
 
     def sent(self, node: Node, target: Host, message: Message) -> None:
-        if message.type in ("RequestVote", "AppendEntries") and not self._may_use_term(node, message):
-            self.report.mistake(node.id, "wrong-term", type=message.type, term=message.term, current=node.stored["current_term"])
+        if message.type in REQUEST_TYPES and not self._may_use_term(node, message):
+            self._mistake(node, "wrong-term", type=message.type, term=message.term, current=node.stored["current_term"])
         if message.type == "RequestVote":
             self._check_candidate(node, message)
         elif message.type == "RequestVoteResponse" and message.vote_granted:
@@ -128,7 +131,7 @@ class RaftChecker(Checker):
         log = self.committed if index <= len(self.committed) else node.log
         if not 0 < index <= len(log) or log[index - 1][1] != request.command:
             found = short(log[index - 1]) if 0 < index <= len(log) else phrase("projects.nothing")
-            self.report.mistake(node.id, "wrong-acknowledgement", command=request.command, index=index, found=found)
+            self._mistake(node, "wrong-acknowledgement", command=request.command, index=index, found=found)
         else:
             self._check_commit(node, index, log)
         self._acknowledged[index] = request.command, max(self.leaders, default=0)
@@ -137,13 +140,13 @@ class RaftChecker(Checker):
         previous = self.applied_index[node.id]
         self.applied_index[node.id] = index
         if not 0 < index <= len(node.log) or node.log[index - 1][1] != command:
-            self.report.mistake(node.id, "apply-wrong-command", index=index, command=short(command))
+            self._mistake(node, "apply-wrong-command", index=index, command=short(command))
         elif index <= previous or any(each is not None for _, each in node.log[previous : index - 1]):
-            self.report.mistake(node.id, "apply-out-of-order", index=index, previous=previous)
+            self._mistake(node, "apply-out-of-order", index=index, previous=previous)
         else:
             self._check_commit(node, index, node.log)
         if isinstance(command, str) and (first_index := self._command_indexes.setdefault(command, index)) != index:
-            self.report.mistake(node.id, "applied-twice", command=short(command), first=first_index, index=index)
+            self._mistake(node, "applied-twice", command=short(command), first=first_index, index=index)
         if self._applied.setdefault(index, command) != command:
             self.report.damage("applied-differently", index=index, one=short(self._applied[index]), other=short(command))
 
@@ -154,11 +157,11 @@ class RaftChecker(Checker):
         kept = common_length(before["log"], node.log)
         has_lost_vote = before["voted_for"] is not None and not _has_voted(node.stored, before["current_term"], before["voted_for"])
         if node.is_starting and (has_lost_vote or term < before["current_term"] or kept < len(before["log"])):
-            self.report.mistake(node.id, "disk-reset")
+            self._mistake(node, "disk-reset")
         elif term < before["current_term"]:
-            self.report.mistake(node.id, "term-decreased", before=before["current_term"], term=term)
+            self._mistake(node, "term-decreased", before=before["current_term"], term=term)
         elif node.stored["voted_for"] is None and self._votes_given.get((node.id, term), node.id) != node.id:
-            self.report.mistake(node.id, "vote-forgotten", term=term, candidate=name_of(self._votes_given[node.id, term]))
+            self._mistake(node, "vote-forgotten", term=term, candidate=name_of(self._votes_given[node.id, term]))
         if node.stored["voted_for"] == node.id and (before["current_term"], before["voted_for"]) != (term, node.id):
             self._candidate_logs[node.id, term] = node.log
         if before["log"] != node.log:
@@ -181,9 +184,9 @@ class RaftChecker(Checker):
         return ReplicaState(
             role=role,
             leader_epoch=term,
-            log_start_offset=0,
+            log_start_offset=self.log_start_of(node),
             log_end_offset=len(node.log),
-            high_watermark=self.applied_index[node.id],
+            high_watermark=max(self.applied_index[node.id], self.log_start_of(node)),
             epochs=epoch_starts(node.log),
             details=RaftDetails(voted_for=node.stored["voted_for"], votes=votes),
         )
@@ -207,33 +210,33 @@ class RaftChecker(Checker):
         last_term, last_index = last_entry_of(node.log)
         candidate_log = self._candidate_logs.get((node.id, request.term), node.log)
         if (request.last_log_term, request.last_log_index) not in ((last_term, last_index), last_entry_of(candidate_log)):
-            self.report.mistake(node.id, "wrong-last-entry", index=last_index, term=last_term)
+            self._mistake(node, "wrong-last-entry", index=last_index, term=last_term)
         if not _has_voted(node.stored, request.term, node.id):
-            self.report.mistake(node.id, "vote-not-stored", candidate=name_of(node.id), term=request.term, stored=node.stored["voted_for"])
+            self._mistake(node, "vote-not-stored", candidate=name_of(node.id), term=request.term, stored=node.stored["voted_for"])
         durable = self._durable(node)
         if durable["current_term"] < request.term and last_entry_of(durable["log"]) < (request.last_log_term, request.last_log_index):
-            self.report.mistake(node.id, "candidacy-not-synced", term=request.term, index=request.last_log_index)
+            self._mistake(node, "candidacy-not-synced", term=request.term, index=request.last_log_index)
         self._count_vote(node, node.id, request.term)
 
     def _check_vote(self, node: Node, candidate: int, term: int) -> None:
         values: dict[str, Any] = {"candidate": name_of(candidate), "term": term}
         is_eligible, request = self._eligible.get((node.id, candidate, term)), node.handling
         if request is not None and request.type == "RequestVote" and request.term > node.stored["current_term"]:
-            self.report.mistake(node.id, "term-not-updated", type=request.type, term=request.term, current=node.stored["current_term"])
+            self._mistake(node, "term-not-updated", type=request.type, term=request.term, current=node.stored["current_term"])
         elif is_eligible is None:
-            self.report.mistake(node.id, "vote-for-old-term", candidate=name_of(candidate), term=node.stored["current_term"])
+            self._mistake(node, "vote-for-old-term", candidate=name_of(candidate), term=node.stored["current_term"])
         elif not is_eligible:
-            self.report.mistake(node.id, "vote-for-stale-log", **values)
+            self._mistake(node, "vote-for-stale-log", **values)
         self._count_vote(node, candidate, term)
         if not _has_voted(node.stored, term, candidate):
-            self.report.mistake(node.id, "vote-not-stored", **values, stored=node.stored["voted_for"])
+            self._mistake(node, "vote-not-stored", **values, stored=node.stored["voted_for"])
         elif not _has_voted(self._durable(node), term, candidate):
-            self.report.mistake(node.id, "vote-not-synced", **values)
+            self._mistake(node, "vote-not-synced", **values)
 
     def _count_vote(self, node: Node, candidate: int, term: int) -> None:
         first = self._votes_given.setdefault((node.id, term), candidate)
         if first != candidate:
-            self.report.mistake(node.id, "vote-twice", term=term, first=name_of(first), candidate=name_of(candidate))
+            self._mistake(node, "vote-twice", term=term, first=name_of(first), candidate=name_of(candidate))
 
     def _is_elected(self, node: Node, term: int) -> bool:
         # A crash can void a candidate's own vote, while the votes of others are still on their way.
@@ -250,11 +253,11 @@ class RaftChecker(Checker):
         self.report.milestone(node.id, "is-leader", term=term)
         voters = sorted({node.id, *self.votes_received[node.id, term]})
         if node.id not in self.candidates[term]:
-            self.report.mistake(node.id, "leader-without-election", term=term)
+            self._mistake(node, "leader-without-election", term=term)
         elif len(voters) < self.majority:
-            self.report.mistake(node.id, "leader-without-majority", term=term, voters=_names(voters), majority=self.majority)
+            self._mistake(node, "leader-without-majority", term=term, voters=_names(voters), majority=self.majority)
         elif len(voters) == self.majority and not _has_voted(self._durable(node), term, node.id):
-            self.report.mistake(node.id, "vote-not-synced", candidate=name_of(node.id), term=term)
+            self._mistake(node, "vote-not-synced", candidate=name_of(node.id), term=term)
         if self.leaders.setdefault(term, node.id) != node.id:
             self.report.damage("two-leaders", term=term, one=name_of(self.leaders[term]), other=name_of(node.id))
         self._leader_logs[term] = log
@@ -269,9 +272,9 @@ class RaftChecker(Checker):
         previous, entries = request.prev_log_index, list(request.entries)
         log = self._log_in_term(node, request.term)
         if not _has_previous_entry(log, request):
-            self.report.mistake(node.id, "wrong-previous-entry", index=previous, term=request.prev_log_term)
+            self._mistake(node, "wrong-previous-entry", index=previous, term=request.prev_log_term)
         elif log[previous : previous + len(entries)] != entries:
-            self.report.mistake(node.id, "wrong-entries", previous=previous, first=previous + 1, entries=short(entries))
+            self._mistake(node, "wrong-entries", previous=previous, first=previous + 1, entries=short(entries))
         elif request.leader_commit > 0:
             self._check_commit(node, request.leader_commit, log)
 
@@ -292,49 +295,60 @@ class RaftChecker(Checker):
         may_answer_earlier_request = unanswered > (1 if is_acceptable else 0)
         if may_answer_earlier_request:
             return
-        previous, entries, term = request.prev_log_index, list(request.entries), node.stored["current_term"]
+        term = node.stored["current_term"]
         if request.term < self._term_before:
-            self.report.mistake(node.id, "accepted-old-leader", term=request.term, current=self._term_before)
+            self._mistake(node, "accepted-old-leader", term=request.term, current=self._term_before)
         elif request.term > term:
-            self.report.mistake(node.id, "term-not-updated", type=request.type, term=request.term, current=term)
+            self._mistake(node, "term-not-updated", type=request.type, term=request.term, current=term)
         self._check_previous_entry(node)
+        self._check_stored_entries(node, request)
+
+    def _check_stored_entries(self, node: Node, request: Message) -> None:
+        previous, entries = request.prev_log_index, list(request.entries)
         if node.log[previous : previous + len(entries)] != entries:
-            self.report.mistake(node.id, "entries-not-stored", first=previous + 1, entries=short(entries))
+            self._mistake(node, "entries-not-stored", first=previous + 1, entries=short(entries))
         elif entries and self._durable(node)["log"][previous : previous + len(entries)] != entries:
-            self.report.mistake(node.id, "entries-not-synced", first=previous + 1)
+            self._mistake(node, "entries-not-synced", first=previous + 1)
 
     def _check_previous_entry(self, node: Node) -> None:
         """Checks that the AppendEntries on which a node acts has passed the consistency check."""
         request = node.handling
         if request is not None and request.type == "AppendEntries" and not _has_previous_entry(self._log_before, request):
-            self.report.mistake(node.id, "accepted-mismatch", index=request.prev_log_index, term=request.prev_log_term)
+            self._mistake(node, "accepted-mismatch", index=request.prev_log_index, term=request.prev_log_term)
 
     def _check_log_change(self, node: Node, before: list[Entry], kept: int) -> None:
         """Checks a node's new log, of which `kept` entries are unchanged. If the node is a leader, it also records that log."""
         term, request = node.stored["current_term"], node.handling
         if request is not None and request.type == "AppendEntries" and request.term != term:
             key = "accepted-old-leader" if request.term < term else "term-not-updated"
-            self.report.mistake(node.id, key, type=request.type, term=request.term, current=term)
-        leader_log = self._leader_logs.get(term, [])
-        # A leader that has been replaced may overwrite, on a node that the commit did not count, what a later leader has committed.
-        protected = [leader_log, self.committed] if term >= max(self.leaders, default=0) else [leader_log]
-        if kept < len(before) and any(log[: kept + 1] == before[: kept + 1] for log in protected):
-            self.report.mistake(node.id, "deleted-matching-entry", index=kept + 1, entry=short(before[kept]))
+            self._mistake(node, key, type=request.type, term=request.term, current=term)
+        if self._has_deleted_matching_entry(node, before, kept):
+            self._mistake(node, "deleted-matching-entry", index=kept + 1, entry=short(before[kept]))
         if self._is_elected(node, term) and all(entry_term == term for entry_term, _ in node.log[kept:]):
             self._leader_logs[term] = node.log
         elif request is not None and request.sender == CLIENT and not self._is_elected(node, term):
-            self.report.mistake(node.id, "append-without-leadership", term=term)
+            self._mistake(node, "append-without-leadership", term=term)
         if kept < len(node.log):
             self._check_previous_entry(node)
-        for position in range(kept, len(node.log)):
+        for position in range(max(kept, self.log_start_of(node)), len(node.log)):
             entry = node.log[position]
             origin = self._leader_logs.get(entry[0], [])
             if origin[position : position + 1] != [entry]:
-                self.report.mistake(node.id, "entry-misplaced", entry=short(entry), index=position + 1)
+                self._mistake(node, "entry-misplaced", entry=short(entry), index=position + 1)
             elif position and origin[position - 1] != node.log[position - 1]:
-                self.report.mistake(node.id, "conflict-kept", index=position, entry=short(node.log[position - 1]))
+                self._mistake(node, "conflict-kept", index=position, entry=short(node.log[position - 1]))
             elif self._leader_logs.get(term, [])[position : position + 1] != [entry]:
-                self.report.mistake(node.id, "entry-not-from-leader", entry=short(entry), index=position + 1, term=term)
+                self._mistake(node, "entry-not-from-leader", entry=short(entry), index=position + 1, term=term)
+
+    def _has_deleted_matching_entry(self, node: Node, before: list[Entry], kept: int) -> bool:
+        """Returns whether the first entry that a node has deleted is one that its leader has, or a committed one."""
+        if kept == len(before):
+            return False
+        term = node.stored["current_term"]
+        leader_log = self._leader_logs.get(term, [])
+        # A leader that has been replaced may overwrite, on a node that the commit did not count, what a later leader has committed.
+        protected = [leader_log, self.committed] if term >= max(self.leaders, default=0) else [leader_log]
+        return any(log[: kept + 1] == before[: kept + 1] for log in protected)
 
     # Commits
 
@@ -384,7 +398,7 @@ class RaftChecker(Checker):
             return
         self._check_previous_entry(node)
         if index > len(log):
-            self.report.mistake(node.id, "commit-beyond-log", index=index, last=len(log))
+            self._mistake(node, "commit-beyond-log", index=index, last=len(log))
             return
         entry = log[index - 1]
         holders = [each.id for each in self.nodes.values() if each.log[index - 1 : index] == [entry]]
@@ -397,7 +411,7 @@ class RaftChecker(Checker):
             key = "commit-not-synced"
         else:
             key = "commit-of-old-term" if entry[0] < term else "commit-on-minority"
-        self.report.mistake(node.id, key, index=index, entry=short(entry), term=term, holders=_names(holders), unsynced=_names(unsynced))
+        self._mistake(node, key, index=index, entry=short(entry), term=term, holders=_names(holders), unsynced=_names(unsynced))
 
     def _report_guessed_commit(self, node: Node, index: int, entry: Entry) -> None:
         """Reports that a node has committed an entry without a reason, although the entry happens to be committed."""
@@ -408,14 +422,18 @@ class RaftChecker(Checker):
             self._check_previous_entry(node)
             verified = self._evidence.verified(node.id, term)
             key = "commit-not-verified" if verified < index else "commit-not-announced"
-            self.report.mistake(node.id, key, **values, verified=verified)
+            self._mistake(node, key, **values, verified=verified)
         elif self._durable(node)["log"][index - 1 : index] != [entry] and len(supporters) + 1 >= self.majority:
-            self.report.mistake(node.id, "own-copy-not-synced", **values)
+            self._mistake(node, "own-copy-not-synced", **values)
         elif entry[0] < term and len(supporters) >= self.majority:
-            self.report.mistake(node.id, "commit-of-old-term", **values)
+            self._mistake(node, "commit-of-old-term", **values)
         else:
             known = _names(supporters) or phrase("projects.nothing")
-            self.report.mistake(node.id, "commit-not-supported", **values, supporters=known, majority=self.majority)
+            self._mistake(node, "commit-not-supported", **values, supporters=known, majority=self.majority)
+
+    def _mistake(self, node: Node, key: str, /, **values: Any) -> None:
+        """Reports a mistake. The checker of snapshots overrides this, to choose a text that fits a compacted log."""
+        self.report.mistake(node.id, key, **values)
 
     def _durable(self, node: Node) -> Mapping[str, Any]:
         return node.synced if self.requires_sync else node.stored

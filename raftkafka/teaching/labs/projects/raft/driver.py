@@ -85,7 +85,7 @@ class RaftDriver:
     def _fate(self, target: Host, message: Message) -> Sequence[int] | None:
         if self.run.favoured not in (None, message.sender) and message.sender not in (CLIENT, target):
             # A request of the student's own type may be a pre-vote, with which the other nodes would keep raising the term.
-            is_own_type = message.type not in RaftChecker.REQUIRED_FIELDS
+            is_own_type = message.type not in self.checker.REQUIRED_FIELDS
             is_pre_vote = is_own_type and (target != self.run.favoured or "last_log_index" in fields_of(message))
             if message.type == "RequestVote" or is_pre_vote:
                 return DROP
@@ -151,8 +151,14 @@ class RaftDriver:
 
 
 def random_run(run: ProjectRun, plan: FaultPlan, duration_ms: int, requests_per_second: int) -> None:
+    """Plays a random run of the first three stages."""
+    write_during_faults(RaftDriver(run), plan, duration_ms, requests_per_second)
+
+
+def write_during_faults(driver: RaftDriver, plan: FaultPlan, duration_ms: int, requests_per_second: int) -> None:
     """Sends commands during the faults of a plan, mostly to nodes that act as leaders, and sometimes several at once."""
-    driver, rng = RaftDriver(run), run.world.rng("client")
+    run = driver.run
+    rng = run.world.rng("client")
     with run.plan(plan):
         interval_ms = 1000 // requests_per_second
         for _ in range(duration_ms // interval_ms):

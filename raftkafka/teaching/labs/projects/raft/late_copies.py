@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 import random
 from collections import defaultdict
-from collections.abc import Hashable
+from collections.abc import Collection, Hashable
 
 from raftkafka.teaching.labs.projects.interface import Host, Message, sender_state_of
 from raftkafka.teaching.labs.projects.raft.checker import RaftChecker
@@ -48,6 +48,16 @@ class LateCopies:
             messages = [message for message in messages if message.type == message_type]
         for message in rng.sample(messages, min(LATE_COPIES, len(messages))):
             self._run.deliver_copy(node_id, message)
+
+    def deliver_types(self, rng: random.Random, node_id: int, types: Collection[str]) -> bool:
+        """Delivers a few earlier messages of these types to a node, and returns whether there were any."""
+        messages: list[Message] = []
+        for alike in self._sent[node_id].values():
+            if alike[0].type in types:
+                messages += dict.fromkeys((alike[0], rng.choice(alike), alike[-1]))
+        for message in rng.sample(messages, min(LATE_COPIES // 2, len(messages))):
+            self._run.deliver_copy(node_id, message)
+        return bool(messages)
 
     def deliver_old_responses(self, leader: int) -> None:
         """Delivers the last message of each kind that each node sent to a leader in each of that leader's earlier terms."""

@@ -12,7 +12,7 @@ from collections.abc import Hashable, Mapping, Sequence
 from itertools import combinations
 
 from raftkafka.teaching.labs.projects.interface import CLIENT, Host, Message
-from raftkafka.teaching.labs.projects.raft.checker import CRASH_STAGE, RaftChecker
+from raftkafka.teaching.labs.projects.raft.checker import CRASH_STAGE, LEADER_REQUESTS, RaftChecker
 from raftkafka.teaching.labs.projects.raft.driver import RaftDriver
 from raftkafka.teaching.labs.projects.raft.late_copies import LateCopies
 from raftkafka.teaching.labs.projects.raft.survey import Staleness, Survey
@@ -124,7 +124,7 @@ class RaftPlayer(Player):
         candidate = self._survey.choose_candidate(rng)
         voters = self._survey.choose_voters(rng, candidate)
         followers = self._survey.choose_followers(rng, candidate)
-        self._connect(_star(candidate, voters))
+        self._connect(star(candidate, voters))
         self._unreached = set(voters) - set(followers)
         self._term_before_election = max(self._checker.leaders, default=0)
         has_won = self._await_election(candidate, voters)
@@ -188,7 +188,7 @@ class RaftPlayer(Player):
         """Gives a leader commands, and lets it reach some followers until they have caught up or something else has happened."""
         lacks_majority = len(followers) + 1 < self._checker.majority
         unheard = [follower for follower in followers if rng.random() < 0.12]
-        self._connect(_star(leader, followers) - {(follower, leader) for follower in unheard})
+        self._connect(star(leader, followers) - {(follower, leader) for follower in unheard})
         self._run_timers_of(leader, [])
         for follower in followers:
             if rng.random() < 0.4:
@@ -264,7 +264,7 @@ class RaftPlayer(Player):
         # A pre-vote must pass. The leader would not grant it, nor would the other candidate, which has a higher term by now.
         voters = [node_id for node_id in self.running_nodes() if node_id not in (*candidates, self._checker.leader())]
         for candidate in candidates:
-            self._connect(_star(candidate, voters))
+            self._connect(star(candidate, voters))
             self._delays_vote_requests = True
             self._run_timers_of(candidate, voters if self._voters_need_timers else [])
             self._await_candidacy(candidate)
@@ -321,10 +321,10 @@ class RaftPlayer(Player):
         self._late.remember(target, message)
         if (message.sender, target) not in self._links or (self._delays_vote_requests and message.type == "RequestVote"):
             return DROP
-        if message.type == "AppendEntries" and message.term > self._term_before_election and target in self._unreached:
+        if message.type in LEADER_REQUESTS and message.term > self._term_before_election and target in self._unreached:
             return DROP
         # A lost vote would only make the move longer, because the candidate tries again.
-        return DROP if message.type.startswith("AppendEntries") and self.is_lost(message) else DELIVER
+        return DROP if message.type.startswith(LEADER_REQUESTS) and self.is_lost(message) else DELIVER
 
     def _crash_and_restart(self, rng: random.Random) -> None:
         """Cuts the power of some nodes, mostly of the one that made the last step. Most of them restart at once."""
@@ -343,7 +343,7 @@ class RaftPlayer(Player):
                         self._late.deliver_some(rng, node_id)
 
 
-def _star(center: int, others: Sequence[int]) -> set[Link]:
+def star(center: int, others: Sequence[int]) -> set[Link]:
     """Returns the links between one node and some others, in both directions."""
     return {(center, other) for other in others} | {(other, center) for other in others}
 

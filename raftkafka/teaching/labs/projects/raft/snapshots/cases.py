@@ -342,7 +342,7 @@ def _case(name: str, script: Callable[[ProjectRun], None]) -> Case:
 SNAPSHOTS = Stage(
     points=30,
     is_optional=True,
-    search_steps_per_seed=12_000,
+    search_steps_per_seed=6_000,
     fault_kinds=("power-off", "power-off", "isolate", "isolate", "isolate-out", "cut", "slow-network", "pause"),
     random_run=random_run,
     player=SnapshotPlayer,

@@ -59,6 +59,14 @@ class LateCopies:
             self._run.deliver_copy(node_id, message)
         return bool(messages)
 
+    def deliver_last_responses(self, follower: int, leader: int) -> None:
+        """Delivers the last response of each kind that a follower has sent to a leader in that leader's current term."""
+        current_term = self._run.nodes[leader].stored["current_term"]
+        for alike in list(self._sent[leader].values()):
+            last = alike[-1]
+            if (last.sender, last.type) == (follower, "AppendEntriesResponse") and last.term == current_term:
+                self._run.deliver_copy(leader, last)
+
     def deliver_old_responses(self, leader: int) -> None:
         """Delivers the last message of each kind that each node sent to a leader in each of that leader's earlier terms."""
         current_term = self._run.nodes[leader].stored["current_term"]

@@ -6,6 +6,7 @@ A design may take its snapshots at any time before the log reaches its limit, so
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from itertools import pairwise
 
 from raftkafka.simulation.events import US_PER_MS
@@ -49,6 +50,32 @@ def _leave_n3_behind(raft: SnapshotDriver) -> Callable[[], bool]:
     received = raft.checker.snapshots_received
     count = received[3]
     return lambda: received[3] > count
+
+
+def _delay_snapshot_of_n3(raft: SnapshotDriver) -> None:
+    """Keeps messages from n3 from the first snapshot of n1 until two more commits. The snapshot of n3 will then end after that of n1."""
+    raft.rule = lambda target, message: DROP if target == 3 and raft.snapshot_index(1) > 0 else DELIVER
+    for _ in range(LOG_LIMIT):
+        if raft.snapshot_index(1) == 0:
+            raft.commit([1])
+    raft.await_compacted([1])
+    raft.commit([1], 2)
+    raft.rule = _deliver_all
+
+
+def _lose_first_snapshots(raft: SnapshotDriver) -> list[tuple[int, Message]]:
+    """Waits until n1 sends n3 a snapshot, and returns what the network has lost. It keeps losing snapshots until the rule changes."""
+    lost: list[tuple[int, Message]] = []
+    raft.rule = partial(_lose_snapshot, lost)
+    raft.run.wait_until(lambda: lost, SNAPSHOT_MS)
+    return lost
+
+
+def _lose_snapshot(lost: list[tuple[int, Message]], target: Host, message: Message) -> Sequence[int]:
+    if (target, message.type) != (3, "InstallSnapshot"):
+        return DELIVER
+    lost.append((3, message))
+    return DROP
 
 
 def _commit_with_n3(raft: SnapshotDriver) -> None:
@@ -117,14 +144,9 @@ def vote_with_empty_log(run: ProjectRun) -> None:
 
 
 def follower_compacts_first(run: ProjectRun) -> None:
-    """n3 learns late of a commit, so its snapshot ends after the leader's. The leader gets no response, and repeats older entries."""
+    """The leader gets no response from n3, and repeats entries that n3 has meanwhile discarded."""
     raft = _start(run)
-    raft.rule = lambda target, message: DROP if target == 3 and raft.snapshot_index(1) > 0 else DELIVER
-    for _ in range(LOG_LIMIT):
-        if raft.snapshot_index(1) == 0:
-            raft.commit([1])
-    raft.await_compacted([1])
-    raft.commit([1], 2)
+    _delay_snapshot_of_n3(raft)
     raft.rule = lambda target, message: DROP if message.sender == 3 else DELIVER
     run.wait(130)
     isolation = run.inject("isolate", 2)
@@ -168,25 +190,16 @@ def entries_after_snapshot(run: ProjectRun) -> None:
 def lost_snapshot(run: ProjectRun) -> None:
     """The timers of n3 stop, because an election would give the leader a fresh start, and hide that it waits for ever."""
     raft = _start(run)
-    _leave_n3_behind(raft)
-    lost: list[Message] = []
-
-    def lose_snapshots(target: Host, message: Message) -> Sequence[int]:
-        if (target, message.type) != (3, "InstallSnapshot"):
-            return DELIVER
-        lost.append(message)
-        return DROP
-
-    raft.rule = lose_snapshots
-    if run.wait_until(lambda: lost, SNAPSHOT_MS):
+    has_snapshot = _leave_n3_behind(raft)
+    if _lose_first_snapshots(raft):
         run.wait(60)
         raft.rule = _deliver_all
+        term, heard = raft.checker.leading.get(1), raft.checker.last_append.get(3)
         run.favour(1, without_timers=[3])
-        heard, term = raft.checker.last_append.get(3), lost[-1].term
         has_heard = run.wait_until(lambda: raft.checker.last_append.get(3) is not heard, RESEND_MS)
-        if not has_heard and raft.checker.leading.get(1) == term:
+        run.favour(1)  # n3 may need its timers to reject a heartbeat.
+        if not (has_heard and run.wait_until(has_snapshot, RESEND_MS)) and term is not None and raft.checker.leading.get(1) == term:
             run.stalled(1, "snapshots.not-sent-again", follower="n3", seconds=RESEND_MS // 1000)
-        run.favour(1)
     _commit_with_n3(raft)
     raft.finish()
 
@@ -314,24 +327,48 @@ def snapshot_replaces_stale_log(run: ProjectRun) -> None:
     raft.finish()
 
 
+def overtaken_snapshot(run: ProjectRun) -> None:
+    """n3 responds late, so n1 sends it a snapshot of entries that it has. n3 applies further entries before that snapshot arrives."""
+    raft = _start(run)
+    _delay_snapshot_of_n3(raft)
+    raft.await_applied([3])
+    lost: list[tuple[int, Message]] = []
+    for _ in range(LOG_LIMIT + 1):
+        raft.rule = lambda target, message: HOLD if message.sender == 3 else _lose_snapshot(lost, target, message)
+        raft.commit([1])
+        run.wait(70)
+        raft.rule = partial(_lose_snapshot, lost)
+        run.release()
+        run.wait(70)
+        raft.deliver_again([each for each in lost if each[1].last_included_index < raft.checker.applied_index[3]][-1:])
+    raft.finish()
+
+
 def snapshot_of_former_leader(run: ProjectRun) -> None:
     """The snapshot of n1 reaches n3 only after n3 has voted for n2."""
     raft = _start(run)
     _leave_n3_behind(raft)
-    held: list[Message] = []
-
-    def hold_snapshots(target: Host, message: Message) -> Sequence[int] | None:
-        if (target, message.type) != (3, "InstallSnapshot"):
-            return DELIVER
-        held.append(message)
-        return HOLD
-
-    raft.rule = hold_snapshots
-    run.wait_until(lambda: held, SNAPSHOT_MS)
+    lost = _lose_first_snapshots(raft)
     raft.rule = lambda target, message: DROP if 1 in (target, message.sender) or message.type in LEADER_REQUESTS else DELIVER
     raft.elect(2)
-    run.release()
+    raft.deliver_again(lost[-1:])
     run.wait(60)
+    raft.finish()
+
+
+def rejected_snapshot(run: ProjectRun) -> None:
+    """n3 rejects a snapshot from the first term of n1. The rejection has the term in which n1 leads again."""
+    raft = _start(run)
+    _leave_n3_behind(raft)
+    lost = _lose_first_snapshots(raft)
+    isolation = run.inject("isolate", 2)
+    raft.rule = lambda target, message: DROP if message.type in LEADER_REQUESTS else DELIVER
+    run.end(run.inject("power-off", 1))
+    raft.elect(1)
+    raft.deliver_again(lost[-1:])
+    run.wait(60)
+    _commit_with_n3(raft)
+    run.end(isolation)
     raft.finish()
 
 
@@ -358,8 +395,10 @@ SNAPSHOTS = Stage(
         _case("lost-snapshot-responses", lost_snapshot_responses),
         _case("crash-after-snapshot", crash_after_snapshot),
         _case("late-snapshots", late_snapshots),
+        _case("overtaken-snapshot", overtaken_snapshot),
         _case("snapshot-of-prefix", snapshot_of_prefix),
         _case("snapshot-replaces-stale-log", snapshot_replaces_stale_log),
         _case("snapshot-of-former-leader", snapshot_of_former_leader),
+        _case("rejected-snapshot", rejected_snapshot),
     ),
 )

@@ -1,21 +1,25 @@
 """The moves of the search in stage 4.
 
 With a small limit for the logs, the moves of the earlier stages already make followers that need a snapshot. This adds a move that stops
-such a transfer at its critical moments, and one that delivers old snapshots and their responses again.
+such a transfer at its critical moments, and one in which entries overtake a snapshot. After any move, old snapshots and their responses
+may arrive again.
 """
 
 from __future__ import annotations
 
 import random
-from collections.abc import Hashable, Mapping
+from collections.abc import Hashable, Mapping, Sequence
 
+from raftkafka.base.texts import phrase
 from raftkafka.teaching.labs.projects.checker import common_length
+from raftkafka.teaching.labs.projects.interface import Host, Message, name_of
 from raftkafka.teaching.labs.projects.raft.moves import HEARTBEAT_MS, ROUND_TRIP_MS, RaftPlayer, star
 from raftkafka.teaching.labs.projects.raft.snapshots.checker import start_of
 from raftkafka.teaching.labs.projects.raft.snapshots.driver import SnapshotDriver
+from raftkafka.teaching.labs.projects.run import DROP
 from raftkafka.teaching.labs.projects.search.player import has_diverged
 
-TRANSFER_SHARE = 0.3
+SNAPSHOT_SHARE = 0.4
 """The share of moves with a leader in which that leader sends a snapshot to a follower."""
 TRANSFER_MS = 400
 """Long enough for a heartbeat, a few rejections and a snapshot."""
@@ -25,15 +29,16 @@ class SnapshotPlayer(RaftPlayer):
     """Plays a schedule of stage 4."""
 
     _raft: SnapshotDriver
+    _loses_snapshots = False
 
     def start(self) -> None:
         self._raft = SnapshotDriver(self.run, rule=self._fate)
 
     def make_move(self, rng: random.Random) -> None:
         leader = self._checker.leader()
-        if leader in self.running_nodes() and len(self.running_nodes()) > 1 and rng.random() < TRANSFER_SHARE:
-            assert leader is not None
-            self._transfer_snapshot(rng, leader)
+        if leader is not None and len(self.running_nodes()) > 1 and rng.random() < SNAPSHOT_SHARE:
+            move = rng.choice((self._transfer_snapshot, self._transfer_snapshot, self._overtake_snapshot))
+            move(rng, leader)
         else:
             super().make_move(rng)
         if rng.random() < 0.4:
@@ -101,6 +106,32 @@ class SnapshotPlayer(RaftPlayer):
             self._late.deliver_some(rng, follower)
         if leader in self._checker.leading and rng.random() < 0.25:
             self._demand_progress(rng, leader, [follower])
+
+    def _overtake_snapshot(self, rng: random.Random, leader: int) -> None:
+        """Delays a follower's responses until the leader has sent it a snapshot, which arrives only after the next commit."""
+        others = [node_id for node_id in self.running_nodes() if node_id != leader]
+        follower = rng.choice(others)
+        links = star(leader, others)
+        snapshots = phrase("projects.search-type-from", type="InstallSnapshot", node=name_of(leader))
+        self._run_timers_of(leader, others)
+        self._connect(links - {(follower, leader)})
+        self.run.note_network("search-holds", messages=snapshots)
+        self._loses_snapshots = True
+        start = self._raft.snapshot_index(leader)
+        self._raft.write(leader, max(1, start + self._raft.log_limit + 1 - len(self.run.nodes[leader].log)))
+        self.run.wait(HEARTBEAT_MS)
+        self._connect(links)
+        self._late.deliver_last_responses(follower, leader)
+        self._raft.write(leader)
+        self.run.wait(HEARTBEAT_MS)
+        self._loses_snapshots = False
+        self.run.note_network("search-releases", messages=snapshots)
+        self._late.deliver_types(rng, follower, ("InstallSnapshot",))
+        self.run.wait(ROUND_TRIP_MS)
+
+    def _fate(self, target: Host, message: Message) -> Sequence[int]:
+        fate = super()._fate(target, message)
+        return DROP if self._loses_snapshots and message.type == "InstallSnapshot" else fate
 
     def _deliver_old_snapshots(self, rng: random.Random) -> None:
         """Delivers earlier snapshots, and responses to them, to most of the nodes that they were sent to."""

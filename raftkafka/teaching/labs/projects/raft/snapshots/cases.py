@@ -28,9 +28,9 @@ def _deliver_all(target: Host, message: Message) -> Sequence[int]:
     return DELIVER
 
 
-def _start(run: ProjectRun) -> SnapshotDriver:
+def _start(run: ProjectRun, *, log_limit: int = LOG_LIMIT) -> SnapshotDriver:
     """Elects n1, and lets all nodes apply one command."""
-    raft = SnapshotDriver(run, log_limit=LOG_LIMIT)
+    raft = SnapshotDriver(run, log_limit=log_limit)
     raft.elect(1)
     raft.commit([1])
     raft.await_applied(run.nodes)
@@ -207,15 +207,24 @@ def lost_snapshot(run: ProjectRun) -> None:
 def lost_snapshot_responses(run: ProjectRun) -> None:
     """All timers run on time, so n3 starts an election unless each snapshot restarts its timer."""
     raft = _start(run)
-    has_snapshot = _leave_n3_behind(raft)
+    _lose_responses_to_snapshots(raft)
+    _commit_with_n3(raft)
+    # A leader that resigns without a quorum has just had a fresh start. While it hears from n2, it gets none.
+    _lose_responses_to_snapshots(raft)
+    raft.commit([1])
+    raft.await_applied([3])
+    raft.finish()
+
+
+def _lose_responses_to_snapshots(raft: SnapshotDriver) -> None:
+    run, has_snapshot = raft.run, _leave_n3_behind(raft)
     raft.rule = lambda target, message: DROP if message.sender == 3 and has_snapshot() else DELIVER
     if run.wait_until(has_snapshot, SNAPSHOT_MS):
         run.favour(None)
         run.wait(1)  # A timer that was postponed fires now, which is no mistake.
         _require_no_election_after_snapshot(raft)
         run.favour(1)
-    _commit_with_n3(raft)
-    raft.finish()
+    raft.rule = _deliver_all
 
 
 def _require_no_election_after_snapshot(raft: SnapshotDriver) -> None:
@@ -298,9 +307,9 @@ def late_snapshots(run: ProjectRun) -> None:
 
 def snapshot_of_prefix(run: ProjectRun) -> None:
     """n3 has two groups of entries, but n1 does not learn that. n1 commits the first group with n2, and sends n3 a snapshot of it."""
-    raft = _start(run)
+    raft = _start(run, log_limit=1)  # Without responses, a leader may send only one small batch, which must hold both groups.
     raft.rule = lambda target, message: DROP if message.sender == 3 else HOLD if message.sender == 2 else DELIVER
-    raft.write(1, LOG_LIMIT + 2)
+    raft.write(1, 2)
     run.wait(100)
     raft.rule = lambda target, message: DELIVER if message.sender == CLIENT or target == 3 else DROP
     raft.write(1, 3)
@@ -340,8 +349,37 @@ def overtaken_snapshot(run: ProjectRun) -> None:
         raft.rule = partial(_lose_snapshot, lost)
         run.release()
         run.wait(70)
-        raft.deliver_again([each for each in lost if each[1].last_included_index < raft.checker.applied_index[3]][-1:])
+        raft.deliver_again(_overtaken(raft, lost))
     raft.finish()
+
+
+def unheard_follower(run: ProjectRun) -> None:
+    """This overtakes a snapshot in a design whose leader keeps sending entries while it waits for the response to a snapshot."""
+    raft = _start(run)
+    for restarts in (False, True):
+        lost: list[tuple[int, Message]] = []
+        raft.commit([1], LOG_LIMIT)
+        raft.await_applied([3])
+        raft.rule = partial(_lose_snapshots_and_responses, lost)
+        for _ in range(3 * LOG_LIMIT):
+            if not _overtaken(raft, lost):
+                raft.commit([1])
+                run.wait(70)
+        late = _overtaken(raft, lost)
+        if restarts:
+            run.end(run.inject("power-off", 3))
+        raft.deliver_again(late)
+        raft.rule = _deliver_all
+    raft.finish()
+
+
+def _lose_snapshots_and_responses(lost: list[tuple[int, Message]], target: Host, message: Message) -> Sequence[int]:
+    return DROP if message.sender == 3 else _lose_snapshot(lost, target, message)
+
+
+def _overtaken(raft: SnapshotDriver, lost: list[tuple[int, Message]]) -> list[tuple[int, Message]]:
+    """Returns the newest of the lost snapshots that end before the last entry that n3 has applied, if there is one."""
+    return [(target, message) for target, message in lost if message.last_included_index < raft.checker.applied_index[3]][-1:]
 
 
 def snapshot_of_former_leader(run: ProjectRun) -> None:
@@ -396,6 +434,7 @@ SNAPSHOTS = Stage(
         _case("crash-after-snapshot", crash_after_snapshot),
         _case("late-snapshots", late_snapshots),
         _case("overtaken-snapshot", overtaken_snapshot),
+        _case("unheard-follower", unheard_follower),
         _case("snapshot-of-prefix", snapshot_of_prefix),
         _case("snapshot-replaces-stale-log", snapshot_replaces_stale_log),
         _case("snapshot-of-former-leader", snapshot_of_former_leader),

@@ -121,9 +121,11 @@ class SnapshotPlayer(RaftPlayer):
         self._raft.write(leader, max(1, start + self._raft.log_limit + 1 - len(self.run.nodes[leader].log)))
         self.run.wait(HEARTBEAT_MS)
         self._connect(links)
+        if rng.random() < 0.5:  # A follower that takes its snapshots on a timer then stays at its old one.
+            self._run_timers_of(leader, [node_id for node_id in others if node_id != follower])
         self._late.deliver_last_responses(follower, leader)
         self._raft.write(leader)
-        self.run.wait(HEARTBEAT_MS)
+        self.run.wait(2 * HEARTBEAT_MS)
         self._loses_snapshots = False
         self.run.note_network("search-releases", messages=snapshots)
         self._late.deliver_types(rng, follower, ("InstallSnapshot",))

@@ -70,7 +70,8 @@ def _deliver_all(target: Host, message: Message) -> Sequence[int]:
 
 
 def _text_of(stall: Stall) -> str:
-    return phrase(text_id(stall.key), node=name_of(stall.node or ""), **stall.values)
+    text = phrase(text_id(stall.key), node=name_of(stall.node or ""), **stall.values)
+    return joined(" ", [text, stall.note]) if stall.note else text
 
 
 class ProjectRun:

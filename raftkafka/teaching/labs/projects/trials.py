@@ -23,7 +23,7 @@ from raftkafka.teaching.labs.projects.search.budget import Budget
 from raftkafka.teaching.labs.projects.search.player import Player
 from raftkafka.teaching.labs.projects.search.schedule import Schedule, parse_schedule
 from raftkafka.teaching.labs.projects.stalls.kafka import KafkaDiagnosis
-from raftkafka.teaching.labs.projects.stalls.raft import RaftDiagnosis
+from raftkafka.teaching.labs.projects.stalls.raft_snapshots import SnapshotDiagnosis
 from raftkafka.teaching.labs.solution import StudentCode
 
 DURATION_MS, REQUESTS_PER_SECOND = 3_000, 12
@@ -143,7 +143,7 @@ class Trials:
         keeps_traffic = records or not is_search
         while True:
             run = ProjectRun(self._code, self._project.checker, stage=stage, seed=seed, node_count=node_count, records=records)
-            run.diagnosis = RaftDiagnosis if isinstance(run.checker, RaftChecker) else KafkaDiagnosis
+            run.diagnosis = SnapshotDiagnosis if isinstance(run.checker, RaftChecker) else KafkaDiagnosis
             if not keeps_traffic:
                 run.traffic = None
             yield run

@@ -8,7 +8,7 @@ Read the modules in this order:
 
 1. `traffic`: the recent messages and timers of a run.
 2. `diagnosis`: a stall, and the base class that explains one. It also explains a storm of messages.
-3. `raft_elections`, `raft` and `kafka`: the diagnoses of the two projects.
+3. `raft_elections`, `raft` and `kafka`: the diagnoses of the two projects. `raft_snapshots` extends that of Raft.
 
 To explain a new kind of stall, add its key to the `explained` method of the project's diagnosis. A key that a diagnosis does not know keeps
 its own text, which must then state only what the caller has checked.

@@ -37,6 +37,8 @@ class Stall:
     values: Mapping[str, object] = attrs.field(factory=dict)
     hosts: Collection[Host] = ()
     """The hosts whose exchange of messages the report shows. Without any, it shows that of all hosts."""
+    note: str = ""
+    """A further fact, which follows the text."""
 
 
 @attrs.frozen

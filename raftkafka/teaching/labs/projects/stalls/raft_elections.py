@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.teaching.labs.projects.interface import Message, name_of
-from raftkafka.teaching.labs.projects.raft.checker import PAPER_TYPES, RaftChecker, last_entry_of
+from raftkafka.teaching.labs.projects.raft.checker import LEADER_REQUESTS, PAPER_TYPES, RaftChecker, last_entry_of
 from raftkafka.teaching.labs.projects.stalls.diagnosis import RESPONSE_US, Diagnosis, Stall, message_text
 from raftkafka.teaching.labs.projects.stalls.traffic import Received, Sent
 from raftkafka.teaching.labs.projects.value_text import value_text
@@ -76,8 +76,9 @@ class Elections:
     def _knows_a_leader(self, node: int) -> bool:
         """Returns whether a node is a leader or hears from one. It may then ignore candidates (section 6 of the paper)."""
         term = self._nodes[node].stored["current_term"]
-        heard = self._period.received(None, node, "AppendEntries")
-        return bool(self._period.sent(node, kind="AppendEntries")) or any(each.message.term >= term for each in heard)
+        heard = [each for each in self._period.received(None, node) if each.message.type in LEADER_REQUESTS]
+        is_leader = any(each.message.type in LEADER_REQUESTS for each in self._period.sent(node))
+        return is_leader or any(each.message.term >= term for each in heard)
 
     def _unused_majorities(self, group: set[int]) -> Iterator[Stall]:
         """Yields the stalls in which a candidate has got the votes of a majority, and has not become the leader."""
@@ -176,15 +177,16 @@ class Elections:
         if node == leader:
             return Stall(leader, "leader-starts-election", {"term": term})
         sent = [each.at_us for each in heartbeats if each.target == node and each.at_us <= election.at_us]
-        heard = [each.at_us for each in traffic.received if each.target == node and _is_heartbeat(each, term)]
-        heard = [at_us for at_us in heard if at_us <= election.at_us]
+        arrivals = [each for each in traffic.received if each.target == node and _is_heartbeat(each, term) and each.at_us <= election.at_us]
+        heard = [each.at_us for each in arrivals]
         # A heartbeat that is still on its way does not shorten the silence.
         silent_since_us = max((at_us for at_us in sent if heard and at_us <= heard[-1]), default=heartbeats[0].at_us)
         silence_ms = (min((at_us for at_us in sent if at_us > silent_since_us), default=election.at_us) - silent_since_us) // US_PER_MS
         if silence_ms >= MIN_ELECTION_TIMEOUT_MS:
             return Stall(leader, "heartbeats-too-rare", {"term": term, "follower": name_of(node), "ms": silence_ms}, (leader, node))
         if heard and (ms := (election.at_us - heard[-1]) // US_PER_MS) < MIN_ELECTION_TIMEOUT_MS:
-            return Stall(node, "election-despite-heartbeat", {"term": term, "leader": name_of(leader), "ms": ms}, (leader, node))
+            key = "election-despite-heartbeat" if arrivals[-1].message.type == "AppendEntries" else "snapshots.election-after-snapshot"
+            return Stall(node, key, {"term": term, "leader": name_of(leader), "ms": ms}, (leader, node))
         return None
 
 
@@ -200,4 +202,4 @@ def _position_of(request: Message) -> tuple[int, int]:
 
 
 def _is_heartbeat(event: Sent | Received, term: int) -> bool:
-    return bool(event.message.type == "AppendEntries" and event.message.term == term)
+    return bool(event.message.type in LEADER_REQUESTS and event.message.term == term)

@@ -7,8 +7,9 @@ from collections.abc import Iterator
 import attrs
 
 from raftkafka.base.texts import phrase
-from raftkafka.teaching.labs.projects.interface import Message, name_of
-from raftkafka.teaching.labs.projects.raft.snapshots.checker import start_of
+from raftkafka.teaching.labs.projects.interface import Host, Message, name_of
+from raftkafka.teaching.labs.projects.raft.checker import LEADER_REQUESTS
+from raftkafka.teaching.labs.projects.raft.snapshots.checker import SNAPSHOT_STAGE, SnapshotChecker, start_of
 from raftkafka.teaching.labs.projects.raft.snapshots.states import last_command_index
 from raftkafka.teaching.labs.projects.stalls.diagnosis import Stall, message_text
 from raftkafka.teaching.labs.projects.stalls.raft import RaftDiagnosis
@@ -33,6 +34,8 @@ _ABOUT_INDEXES = (
 
 
 class SnapshotDiagnosis(RaftDiagnosis):
+    checker: SnapshotChecker
+
     def explained(self, stall: Stall) -> Stall:
         found = super().explained(stall)
         if found.key in _LOST_LEADER:
@@ -43,9 +46,21 @@ class SnapshotDiagnosis(RaftDiagnosis):
         found = super().stuck_exchange()
         return None if found is None else self._with_snapshot_noted(found)
 
+    def is_cut_off(self, one: Host, other: Host) -> bool:
+        if self.checker.stage < SNAPSHOT_STAGE:
+            return super().is_cut_off(one, other)
+        # The cases keep their leader by losing the other nodes' requests for votes, so only the loss of other messages counts.
+        for sender, target in ((one, other), (other, one)):
+            sent = [each for each in self.sent(sender, target) if each.message.type.startswith(LEADER_REQUESTS)]
+            if any(map(self.is_old, sent)) and not self.received(sender, target):
+                return True
+        return False
+
     def _with_snapshot_noted(self, stall: Stall) -> Stall:
         if stall.key not in _ABOUT_INDEXES or stall.node is None or (start := start_of(self.nodes[stall.node])) == 0:
             return stall
+        if stall.key == "log-not-repaired" and any(self.checker.snapshots_received[each] for each in stall.hosts if each != stall.node):
+            return attrs.evolve(stall, note=phrase("snapshots.note-on-match-index"))
         term = self.nodes[stall.node].stored["snapshot_term"]
         return attrs.evolve(stall, note=phrase("snapshots.note", node=name_of(stall.node), start=start, term=term))
 

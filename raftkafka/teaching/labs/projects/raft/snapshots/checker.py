@@ -68,7 +68,7 @@ class SnapshotChecker(RaftChecker):
     def __init__(self, nodes: Mapping[int, Node], report: Reporter, *, stage: int) -> None:
         super().__init__(nodes, report, stage=stage)
         self.log_limit = NO_LOG_LIMIT
-        self.snapshots_received: Counter[int] = Counter()
+        self.snapshots_received: Counter[Host] = Counter()
         self._states = KnownStates()
         self._partial_successes: dict[tuple[int, int], Message] = {}
         """The last AppendEntries to which a node responded with success without storing its entries, by node and term."""

@@ -202,8 +202,12 @@ class LabActions:
         click.echo(printable_lines(self._say("autograder-written", file=path, points=100 * len(autograder.assigned))))
 
     def _checked_names(self, names: Sequence[str]) -> list[str]:
-        """Returns the names of exercises without repetitions. Raises `LabError` for an unknown one."""
-        return [name if name == FAULT_PLAN else lab_named(self._labs, name, self._language).name for name in dict.fromkeys(names)]
+        """Returns the names of exercises without repetitions. Raises `LabError` for an unknown one, or one that lacks a stage."""
+        checked = [name if name == FAULT_PLAN else lab_named(self._labs, name, self._language).name for name in dict.fromkeys(names)]
+        for exercise in map(self._labs.get, checked):
+            if isinstance(exercise, Project) and (missing := exercise.missing_stage(self._stages)) is not None:
+                raise LabError(say("snapshots.no-such-stage", self._language, **missing))
+        return checked
 
     def _write_page(self, path: Path, job: Job, report: Report) -> None:
         """Writes the report's trace beside the student's file, and prints its address."""

@@ -33,7 +33,7 @@ from raftkafka.teaching.labs.report import (
     result_row,
     unknown_case_report,
 )
-from raftkafka.teaching.labs.solution import StudentCode
+from raftkafka.teaching.labs.solution import SolutionError, StudentCode
 
 DEFAULT_SEEDS = 20
 """The number of random runs of a lab or a stage. The search was tuned for the budget that this number gives it."""
@@ -75,6 +75,8 @@ def check_project(
     grading = _Grading(project, code, language, search_penalty)
     if case is not None:
         return _with_channel_flagged(grading.single_run_report(case), code, language)
+    if (missing := project.missing_stage(stages)) is not None:
+        raise SolutionError("snapshots.no-such-stage", **missing)
     graded = stages or project.required_stages
     rows: list[str] = []
     for number in graded:
@@ -186,6 +188,9 @@ class _Grading:
         if only_stages:
             key = "projects.only-stage" if len(only_stages) == 1 else "projects.only-stages"
             lines.append(say(key, language, stage=", ".join(map(str, only_stages))))
+        elif score == 100:
+            optional = [number for number, stage in enumerate(self._project.stages, 1) if stage.is_optional]
+            lines += [paragraph(say("snapshots.not-graded", language, stage=number)) for number in optional]
         violated = {run.finding.kind for _, run in self._failures if run.finding is not None}
         if_not_violated = None if self._cut_short else True
         return Report(

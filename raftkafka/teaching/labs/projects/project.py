@@ -67,6 +67,11 @@ class Project:
         """The numbers of the stages that are graded if none is selected."""
         return [number for number, stage in enumerate(self.stages, 1) if not stage.is_optional]
 
+    def missing_stage(self, stages: Sequence[int]) -> dict[str, object] | None:
+        """Returns the values for the text `snapshots.no-such-stage` if the project lacks one of these stages."""
+        last = max(stages, default=0)
+        return {"project": self.name, "stage": last, "count": len(self.stages)} if last > len(self.stages) else None
+
     def title(self, language: str) -> str:
         return say(f"projects.{self.name}-title", language)
 

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 from raftkafka.simulation.faults import FaultPlan
 from raftkafka.teaching.labs.projects.interface import Message
+from raftkafka.teaching.labs.projects.process import POSTPONED_MS
 from raftkafka.teaching.labs.projects.raft.driver import RaftDriver, write_during_faults
 from raftkafka.teaching.labs.projects.raft.snapshots.checker import SnapshotChecker, start_of
 from raftkafka.teaching.labs.projects.run import DELIVER, ProjectRun, Rule
 
 LOG_LIMITS = (0, 1, 2, 3, 5, 8)
 """The values of `env.log_limit` in random runs and in the search. Small limits make a snapshot part of nearly every repair of a log."""
-COMPACTION_MS = 2_000
-"""The handout allows 1 s. The rest is for a timer that was late before the faults ended."""
+COMPACTION_MS = 1_500 + POSTPONED_MS
+"""The handout allows 1 s, but a case that favours one node makes the long timers of the others late."""
 
 
 class SnapshotDriver(RaftDriver):

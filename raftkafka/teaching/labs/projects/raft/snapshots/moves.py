@@ -20,7 +20,7 @@ from raftkafka.teaching.labs.projects.run import DROP
 from raftkafka.teaching.labs.projects.search.player import has_diverged
 
 SNAPSHOT_SHARE = 0.4
-"""The share of moves with a leader in which that leader sends a snapshot to a follower."""
+"""The share of the moves with a leader that are about one of its snapshots."""
 TRANSFER_MS = 400
 """Long enough for a heartbeat, a few rejections and a snapshot."""
 

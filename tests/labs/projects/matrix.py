@@ -26,7 +26,7 @@ import attrs
 
 from raftkafka.teaching.labs.projects.catalog import PROJECTS
 from raftkafka.teaching.labs.projects.grader import first_failure
-from tests.labs.projects.designs import SOLUTIONS
+from tests.labs.projects.designs import DESIGNS
 from tests.labs.projects.variants import Variant, explanations, harmless_reasons, variants
 
 WRONG_VERDICTS = ("SURVIVED", "REJECTED", "MISLED")
@@ -80,7 +80,7 @@ def _parser() -> argparse.ArgumentParser:
         prog="python -m tests.labs.projects.matrix", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("--project", choices=PROJECTS)
-    parser.add_argument("--design", choices=SOLUTIONS, action="append", metavar="NAME", help="a file in solutions/; can be repeated")
+    parser.add_argument("--design", choices=DESIGNS, action="append", metavar="NAME", help="a file in solutions/; can be repeated")
     parser.add_argument("--kind", choices=("correct", "bug", "mutant"), action="append", help="can be repeated")
     parser.add_argument("--name", default="", metavar="TEXT", help="only the bugs and mutants whose name contains this text")
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1, help="the number of processes (default: one for each core)")
@@ -137,7 +137,7 @@ def _grade_all(pending: Sequence[Variant], jobs: int) -> Iterator[tuple[Variant,
 
 def _grade(variant: Variant) -> tuple[Variant, Result]:
     started = time.process_time()
-    failure = first_failure(PROJECTS[variant.project], variant.source)
+    failure = first_failure(PROJECTS[variant.project], variant.source, stages=variant.stages)
     text = "" if failure is None else f"stage {failure.stage}, {failure.case}, {failure.finding.key}"
     return variant, Result(text, round(time.process_time() - started, 2))
 

@@ -1,6 +1,7 @@
 """The bugs of stage 4 of the Raft project. `designs.BugKind` says how to read them.
 
 The designs of this stage differ in more than spelling, so a bug applies to those that have the lines of one of its edits.
+`cause` is the explanation that one of the scripted cases must give for the reference solution.
 """
 
 from __future__ import annotations
@@ -18,9 +19,14 @@ COMPACT = "    def compact(self):\n"
 TAKE = "self.store_snapshot(self.commit_index, self.term_at(self.commit_index), self.env.snapshot())"
 TRIM = "        self.disk.log = self.disk.log[self.position(index + 1) :] if has_entry else []\n"
 HAS_ENTRY = "has_entry = index <= self.last_index() and self.term_at(index) == term"
-SET_INDEX = "        self.disk.snapshot_index = index\n"
+SET_STATE = "        self.disk.snapshot = state\n"
 RESTART = "        self.commit_index = self.disk.snapshot_index\n"
 SEND_SNAPSHOT = "    def send_snapshot(self, peer):\n"
+IN_LOOP = "if previous < self.disk.snapshot_index:\n                self.send_snapshot"
+IN_METHOD = "if previous < self.disk.snapshot_index:\n            self.send_snapshot"
+START_AT_SNAPSHOT = "previous = max(previous, self.disk.snapshot_index)"
+OWN_LAST_ENTRY = "last_log_index=last, last_log_term=self.term_at(last)"
+UP_TO_DATE = "request.last_log_index) >= (self.term_at(last), last)"
 IS_NEW = "        if index > self.commit_index:\n"
 INSTALL = "            self.store_snapshot(index, request.last_included_term, request.data)\n"
 RESTORE = "            self.env.restore(request.data)\n"
@@ -78,7 +84,7 @@ COMPACTION_BUGS = [
         {"self.applied, disk.log[count - 1].term": "self.applied, disk.current_term"},
     ),
     snapshot_bug("does not store the snapshot's term", {"        self.disk.snapshot_term = term\n": ""}, cause="snapshots.wrong-last-term"),
-    snapshot_bug("does not store the state", {"        self.disk.snapshot = state\n": ""}, cause="snapshots.not-a-state"),
+    snapshot_bug("does not store the state", {SET_STATE: ""}, cause="snapshots.not-a-state"),
     snapshot_bug("does not discard the entries", {TRIM: ""}, {"            del disk.log[:count]\n": ""}, cause="snapshots.log-not-aligned"),
     snapshot_bug(
         "keeps the last entry of the snapshot in its log",
@@ -107,7 +113,7 @@ COMPACTION_BUGS = [
         "syncs the snapshot before the shorter log",
         {
             TRIM: TRIM.replace("self.disk.log = ", "rest = "),
-            "        self.disk.snapshot = state\n": "        self.disk.snapshot = state\n        self.disk.sync()\n        self.disk.log = rest\n",
+            SET_STATE: SET_STATE + "        self.disk.sync()\n        self.disk.log = rest\n",
         },
         cause="snapshots.log-not-aligned",
     ),
@@ -120,7 +126,9 @@ RESTART_BUGS = [
         {"self.is_restored = False": "self.is_restored = True"},
         cause="snapshots.state-not-restored",
     ),
-    snapshot_bug("applies from index 1 after a restart", {RESTART: "        self.commit_index = 0\n"}),
+    snapshot_bug(
+        "applies from index 1 after a restart", {RESTART: "        self.commit_index = 0\n"}, cause="snapshots.apply-wrong-command"
+    ),
     snapshot_bug(
         "erases its snapshot when it starts",
         {RESTART: "        self.disk.snapshot, self.disk.snapshot_index, self.disk.snapshot_term = None, 0, 0\n" + RESTART},
@@ -131,16 +139,12 @@ RESTART_BUGS = [
 INDEX_BUGS = [
     snapshot_bug(
         "asks for votes with the term 0 if its log is empty",
-        {
-            "last_log_index=last, last_log_term=self.term_at(last)": "last_log_index=last, last_log_term=self.term_at(last) if self.disk.log else 0"
-        },
+        {OWN_LAST_ENTRY: OWN_LAST_ENTRY + " if self.disk.log else 0"},
         cause="snapshots.wrong-last-entry",
     ),
     snapshot_bug(
         "votes as if an empty log had the term 0",
-        {
-            "request.last_log_index) >= (self.term_at(last), last)": "request.last_log_index) >= (self.term_at(last) if self.disk.log else 0, last)"
-        },
+        {UP_TO_DATE: UP_TO_DATE.replace(", last)", " if self.disk.log else 0, last)")},
         {
             "may_vote and (request": "may_vote and (not self.disk.log or (request",
             "index) >= self.position()\n": "index) >= self.position())\n",
@@ -149,12 +153,13 @@ INDEX_BUGS = [
     ),
     snapshot_bug(
         "votes by the length of disk.log",
-        {"request.last_log_index) >= (self.term_at(last), last)": "request.last_log_index) >= (self.term_at(last), len(self.disk.log))"},
+        {UP_TO_DATE: UP_TO_DATE.replace(", last)", ", len(self.disk.log))")},
         cause="snapshots.vote-for-stale-log",
     ),
     snapshot_bug(
         "sends entries from the index and not from the position",
         {"self.disk.log[self.position(previous + 1) :]": "self.disk.log[previous:]"},
+        cause="snapshots.wrong-entries",
     ),
     snapshot_bug("truncates at the index and not at the position", {"del log[self.position(index) :]": "del log[index - 1 :]"}),
     snapshot_bug(
@@ -170,6 +175,7 @@ INDEX_BUGS = [
     snapshot_bug(
         "rejects a request that starts inside its snapshot",
         {CHECKS_AFTER_SNAPSHOT: "previous < self.disk.snapshot_index or self.term_at(previous) != request.prev_log_term"},
+        cause="snapshots.overlap-not-passed",
     ),
     snapshot_bug(
         "confirms entries that it ignores because the request starts inside its snapshot",
@@ -178,42 +184,36 @@ INDEX_BUGS = [
             "min(request.leader_commit, last_new)": "min(request.leader_commit, last_new, self.last_index())",
         },
         {"success=True, index=self.disk.snapshot_index": "success=True, index=previous + len(request.entries)"},
+        cause="snapshots.partial-success",
     ),
 ]
 
 SENDING_BUGS = [
-    snapshot_bug("never sends a snapshot", {SEND_SNAPSHOT: SEND_SNAPSHOT + "        return\n"}),
+    snapshot_bug("never sends a snapshot", {SEND_SNAPSHOT: SEND_SNAPSHOT + "        return\n"}, cause="snapshots.nothing-sent"),
     snapshot_bug(
         "sends the entries after its snapshot in place of the snapshot",
-        {
-            "if previous < self.disk.snapshot_index:\n                self.send_snapshot(peer)\n                continue": "previous = max(previous, self.disk.snapshot_index)"
-        },
-        {
-            "if previous < self.disk.snapshot_index:\n            self.send_snapshot(peer)\n            return": "previous = max(previous, self.disk.snapshot_index)"
-        },
+        {IN_LOOP + "(peer)\n                continue": START_AT_SNAPSHOT},
+        {IN_METHOD + "(peer)\n            return": START_AT_SNAPSHOT},
         {" and self.env.now() >= self.snapshot_due_ms.get(peer, 0)": " and False"},
+        cause="snapshots.not-sent",
     ),
     snapshot_bug(
         "sends a snapshot also if the follower needs only the entries after it",
-        {
-            "if previous < self.disk.snapshot_index:\n                self.send_snapshot": "if 0 < previous <= self.disk.snapshot_index or previous < self.disk.snapshot_index:\n                self.send_snapshot"
-        },
+        {IN_LOOP: IN_LOOP.replace("previous <", "max(previous, 1) <=")},
         {"if self.next[peer] <= self.oldest():": "if 0 < self.oldest() >= self.next[peer] - 1:"},
+        cause="snapshots.repeated",
     ),
     snapshot_bug(
         "sends entries to a follower that needs the last entry of the snapshot",
-        {
-            "if previous < self.disk.snapshot_index:\n                self.send_snapshot": "if previous + 1 < self.disk.snapshot_index:\n                self.send_snapshot"
-        },
-        {
-            "if previous < self.disk.snapshot_index:\n            self.send_snapshot": "if previous + 1 < self.disk.snapshot_index:\n            self.send_snapshot"
-        },
+        {IN_LOOP: IN_LOOP.replace("previous <", "previous + 1 <")},
+        {IN_METHOD: IN_METHOD.replace("previous <", "previous + 1 <")},
     ),
     snapshot_bug(
         "sends each snapshot only once",
         {
             SEND_SNAPSHOT: SEND_SNAPSHOT + "        transfer = peer, self.disk.current_term, self.disk.snapshot_index\n"
-            "        if transfer in self.__dict__.setdefault('transfers', set()):\n            return\n        self.transfers.add(transfer)\n"
+            "        if transfer in self.__dict__.setdefault('transfers', set()):\n            return\n"
+            "        self.transfers.add(transfer)\n"
         },
         cause="snapshots.not-sent-again",
     ),
@@ -233,11 +233,13 @@ SENDING_BUGS = [
         "ignores the response to a snapshot",
         {RAISE_MATCH: "        return\n"},
         {"            self.match[peer] = max(self.match[peer], response.last_included_index)\n": "            return\n"},
+        cause="snapshots.repeated",
         harmless=CONFIRMED_BY_ENTRIES,
     ),
     snapshot_bug(
         "continues at the last index of the snapshot",
         {RAISE_MATCH + RAISE_NEXT: RAISE_MATCH + "        self.next_index[peer] = self.match_index[peer]\n"},
+        cause="snapshots.repeated",
         harmless={KEPT_ENTRIES: "The leader also sends the entries after the snapshot, and their response counts."},
     ),
     snapshot_bug(
@@ -258,6 +260,7 @@ SENDING_BUGS = [
     snapshot_bug(
         "takes the rejection of an old snapshot for a success",
         {" or not response.success:": ":"},
+        cause="snapshots.not-sent",
     ),
 ]
 
@@ -272,6 +275,7 @@ INSTALLING_BUGS = [
         "compares a snapshot only with its own snapshot",
         {IS_NEW: "        if index > self.disk.snapshot_index:\n"},
         {TICKS_IS_NEW: "        if index > disk.snapshot_index:\n"},
+        cause="snapshots.state-rolled-back",
         harmless={EVERY_COMMIT: "The snapshot always ends at the commit index."},
     ),
     snapshot_bug(
@@ -325,6 +329,7 @@ INSTALLING_BUGS = [
         "does not respond to a repeated snapshot",
         {IS_NEW: "        if index <= self.commit_index:\n            return\n" + IS_NEW},
         {TICKS_IS_NEW: "        if index <= self.applied:\n            return\n" + TICKS_IS_NEW},
+        cause="snapshots.not-answered",
         harmless=CONFIRMED_BY_ENTRIES,
     ),
     snapshot_bug(
@@ -333,11 +338,13 @@ INSTALLING_BUGS = [
             IS_NEW: "        is_new = index > self.commit_index\n        if is_new:\n",
             "success=True, last_included_index": "success=is_new, last_included_index",
         },
+        cause="snapshots.rejected",
         harmless=CONFIRMED_BY_ENTRIES,
     ),
     snapshot_bug(
         "ignores a snapshot that ends before its log does",
         {IS_NEW: "        if index < self.last_index() and index > self.commit_index:\n            return\n" + IS_NEW},
+        cause="snapshots.not-installed",
     ),
     snapshot_bug(
         "does not restart its election timer for a snapshot",

@@ -11,8 +11,9 @@ import pytest
 from raftkafka.base.texts import templates_of
 from tests.labs.projects import matrix
 from tests.labs.projects.bugs import BUG_KINDS
-from tests.labs.projects.designs import SOLUTIONS, bug, project_name_of
+from tests.labs.projects.designs import DESIGNS, SOLUTIONS, bug, project_name_of
 from tests.labs.projects.mutants import mutants
+from tests.labs.projects.snapshot_bugs import SNAPSHOT_BUGS
 from tests.labs.projects.variants import Variant, explanations, harmless_reasons, variants
 
 FAILURE = SimpleNamespace(stage=2, case="figure-8", finding=SimpleNamespace(key="commit-of-old-term"))
@@ -37,7 +38,8 @@ def test_every_bug_fits_its_designs_and_has_no_unused_edit(project: str) -> None
 
 
 def test_every_bug_has_explanations_that_exist() -> None:
-    assert explanations().keys() == {(project, kind.name) for project, kinds in BUG_KINDS.items() for kind in kinds}
+    tables = [*BUG_KINDS.items(), ("raft", SNAPSHOT_BUGS)]
+    assert explanations().keys() == {(project, kind.name) for project, kinds in tables for kind in kinds}
     keys = {key for keys in explanations().values() for key in keys} - {"error"}
     assert [key for key in keys if not templates_of(key if "." in key else f"projects.{key}")] == []
 
@@ -54,7 +56,7 @@ def test_every_variant_is_a_changed_design_and_every_reason_names_one() -> None:
     assert len(names) == len(found)
     assert harmless_reasons().keys() - names == set()
     for variant in found:
-        assert (variant.source == SOLUTIONS[variant.design]) == (variant.kind == "correct"), variant.name
+        assert (variant.source == DESIGNS[variant.design]) == (variant.kind == "correct"), variant.name
         if variant.kind == "bug":
             ast.parse(variant.source, f"{variant.design}: {variant.name}")
 
@@ -79,7 +81,7 @@ def use_variant(monkeypatch: pytest.MonkeyPatch, *, kind: str, reason_for: str |
     monkeypatch.setattr(matrix, "variants", lambda: [Variant("raft", "raft", "one", "", kind)])
     monkeypatch.setattr(matrix, "harmless_reasons", lambda: {("raft", reason_for): "It only costs time."} if reason_for else {})
     monkeypatch.setattr(matrix, "explanations", lambda: {("raft", "one"): [FAILURE.finding.key]})
-    monkeypatch.setattr(matrix, "first_failure", lambda project, source: failure)
+    monkeypatch.setattr(matrix, "first_failure", lambda project, source, stages: failure)
 
 
 @pytest.mark.parametrize(

@@ -9,8 +9,9 @@ from pathlib import Path
 from typing import Literal, NamedTuple
 
 from tests.labs.projects.bugs import BUG_KINDS
-from tests.labs.projects.designs import SOLUTIONS, project_name_of
+from tests.labs.projects.designs import SNAPSHOT_SOLUTIONS, SOLUTIONS, project_name_of
 from tests.labs.projects.mutants import mutants
+from tests.labs.projects.snapshot_bugs import SNAPSHOT_BUGS
 
 SURVIVORS = Path(__file__).with_name("survivors.toml")
 EXPLANATIONS = Path(__file__).with_name("explanations.toml")
@@ -24,13 +25,20 @@ class Variant(NamedTuple):
     name: str
     source: str
     kind: Literal["correct", "bug", "mutant"]
+    stages: tuple[int, ...] = ()
+    """The stages to grade, if they are not the required ones."""
 
 
 def variants() -> Iterator[Variant]:
-    """Yields the designs first, then the bugs, and then the mutants."""
+    """Yields the designs first, then the bugs, and then the mutants. The designs with snapshots have no mutants."""
     projects = {design: project_name_of(design) for design in SOLUTIONS}
     for design, project in projects.items():
         yield Variant(project, design, "correct", SOLUTIONS[design], "correct")
+    for design, source in SNAPSHOT_SOLUTIONS.items():
+        yield Variant("raft", design, "correct", source, "correct", stages=(1, 2, 3, 4))
+    for bug in SNAPSHOT_BUGS:
+        for design in filter(bug.applies_to, SNAPSHOT_SOLUTIONS):
+            yield Variant("raft", design, bug.name, bug.source_for(design), "bug", stages=(4,))
     for design, project in projects.items():
         for bug in BUG_KINDS[project]:
             if bug.applies_to(design):
@@ -49,7 +57,8 @@ def explanations() -> dict[tuple[str, str], list[str]]:
 
 def harmless_reasons() -> dict[tuple[str, str], str]:
     """Returns why a bug or a mutant is still a correct solution, by its design and its name."""
-    reasons = {(design, bug.name): reason for bugs in BUG_KINDS.values() for bug in bugs for design, reason in bug.harmless.items()}
+    tables = [*BUG_KINDS.values(), SNAPSHOT_BUGS]
+    reasons = {(design, bug.name): reason for bugs in tables for bug in bugs for design, reason in bug.harmless.items()}
     for table in tomllib.loads(SURVIVORS.read_text(encoding="utf-8"))["harmless"]:
         for name, designs in table["mutants"].items():
             reasons |= {(design, name): table["reason"] for design in designs}

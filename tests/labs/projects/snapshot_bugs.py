@@ -169,7 +169,7 @@ INDEX_BUGS = [
     snapshot_bug(
         "starts nextIndex at the length of disk.log",
         {"dict.fromkeys(self.env.peers, self.last_index() + 1)": "dict.fromkeys(self.env.peers, len(self.disk.log) + 1)"},
-        harmless=dict.fromkeys(SNAPSHOT_SOLUTIONS, "A nextIndex that is too low only makes the leader send more."),
+        harmless=dict.fromkeys(SNAPSHOT_SOLUTIONS.keys() - {TICKS}, "A nextIndex that is too low only makes the leader send more."),
     ),
     snapshot_bug("does not skip the entries that are in its snapshot", {SKIP: ""}),
     snapshot_bug(

@@ -94,7 +94,7 @@ def test_search_alone_finds_a_bug(name: str) -> None:
 def test_stage_counts_only_if_it_is_selected(stages: list[int], score: int) -> None:
     report = with_one_case_per_stage(SOLUTIONS["raft"], stages)
     assert report.score == score
-    assert ("--stage 4" in report.text) == (not stages)
+    assert ("optional stage 4" in report.text) == (not stages)
 
 
 def test_mistake_with_snapshots_costs_nothing_in_the_other_stages() -> None:
@@ -105,12 +105,12 @@ def test_node_may_take_snapshots_in_the_other_stages() -> None:
     assert check(RAFT, SNAPSHOT_SOLUTIONS[EVERY_COMMIT], seeds=0, stages=[2, 3]).score == 100
 
 
-def test_project_without_the_stage_is_rejected(tmp_path: Path) -> None:
+def test_project_without_the_stage_is_rejected(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     report = check(PROJECTS["kafka-replication"], SOLUTIONS["kafka_replication"], stages=[4])
     assert (report.status, report.summary) == ("error", "The project kafka-replication has no stage 4. Its stages are 1 to 3.")
-    with CliRunner().isolated_filesystem(tmp_path):
-        result = CliRunner().invoke(lab_group, ["gradescope", "--lang", "en", "--assigned", "kafka-replication", "--stage", "4"])
-        assert (result.exit_code != 0, "has no stage 4" in result.output, list(Path().iterdir())) == (True, True, [])
+    monkeypatch.chdir(tmp_path)
+    result = CliRunner().invoke(lab_group, ["gradescope", "--lang", "en", "--assigned", "kafka-replication", "--stage", "4"])
+    assert (result.exit_code != 0, "has no stage 4" in result.output, list(tmp_path.iterdir())) == (True, True, [])
 
 
 def test_report_and_viewer_show_the_disk_as_the_student_sees_it() -> None:
@@ -133,7 +133,7 @@ def test_discarded_entries_must_not_be_kept_elsewhere() -> None:
     ("old", "new", "message"),
     [
         ("self.env.restore(request.data)", "self.env.restore([request.data])", "argument of env.restore"),
-        ("self.disk.snapshot_index = index", "self.disk.snapshot_index = -index", "must be 0 or the index"),
+        ("self.disk.snapshot_index = index", "self.disk.snapshot_index = -index; self.disk.sync()", "must be 0 or the index"),
         ("self.disk.snapshot_term = term", "self.disk.snapshot_term = None", "disk.snapshot_term must be an integer"),
         ("success=True, last_included_index=index", "success=True", "lacks the field last_included_index"),
     ],

@@ -128,7 +128,7 @@ def vote_with_empty_log(run: ProjectRun) -> None:
     """With a limit of 0, all entries of n2 are in its snapshot. n3 has fewer entries, and has not learned that its last is committed."""
     raft = SnapshotDriver(run, log_limit=0)
     raft.elect(1)
-    raft.rule = lambda target, message: DROP if target == 3 and getattr(message, "leader_commit", 0) else DELIVER
+    raft.rule = lambda target, message: DROP if target == 3 and message.type == "AppendEntries" and message.leader_commit else DELIVER
     raft.commit([1])
     isolation = run.inject("isolate", 3)
     raft.commit([1], 3)

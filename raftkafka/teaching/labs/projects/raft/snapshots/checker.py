@@ -210,7 +210,7 @@ class SnapshotChecker(RaftChecker):
         start, kept, request = start_of(node), common_length(old_log, node.log), node.handling
         if not self._has_deleted_matching_entry(node, old_log, kept):
             return
-        values = {"start": start, "index": kept + 1, "entry": short(old_log[kept])}
+        values: dict[str, Any] = {"start": start, "index": kept + 1, "entry": short(old_log[kept])}
         is_shifted = kept < len(node.log) and node.log[kept] in old_log[kept + 1 :]
         if request is not None and request.type == "InstallSnapshot" and request.last_included_index <= kept:
             self.report.mistake(node.id, "snapshots.suffix-discarded", **values | {"start": request.last_included_index})

@@ -1,7 +1,7 @@
 """Grades a project: runs the scripted cases, the random runs and the search of each stage, and shrinks and explains one failure.
 
 Invariants
-- The score is 100 only if every run has passed, and a run passes only if the nodes did the work that its case waits for.
+- The score is 100 only if every run has passed and no search was cut short. A run passes only if the nodes did what its case waits for.
 - The stages are graded independently, so a rare failure in one stage does not cost the points of the next.
 - Every run that counts for the score is played, so the order of the runs does not matter.
 """
@@ -16,10 +16,12 @@ import attrs
 from raftkafka.base.printable import printable_lines
 from raftkafka.base.texts import phrase, say, translate
 from raftkafka.teaching.labs.contracts import PROGRESS, SAFETY
+from raftkafka.teaching.labs.product_use import flagged
 from raftkafka.teaching.labs.projects.checker import Finding
 from raftkafka.teaching.labs.projects.explanation import explanation_lines, viewer_data
 from raftkafka.teaching.labs.projects.project import Case, Project
 from raftkafka.teaching.labs.projects.run import ProjectRun
+from raftkafka.teaching.labs.projects.search.budget import Budget
 from raftkafka.teaching.labs.projects.trials import Trial, Trials
 from raftkafka.teaching.labs.report import (
     PlayedRun,
@@ -31,19 +33,21 @@ from raftkafka.teaching.labs.report import (
     result_row,
     unknown_case_report,
 )
-from raftkafka.teaching.labs.solution import StudentCode
+from raftkafka.teaching.labs.solution import SolutionError, StudentCode
 
 DEFAULT_SEEDS = 20
 """The number of random runs of a lab or a stage. The search was tuned for the budget that this number gives it."""
 CASES_SHARE = Fraction(3, 5)
 """The share of a stage's points for its scripted cases. The rest is for the random runs."""
-SEARCH_FAILURE_SHARE = Fraction(4, 5)
-"""The most that a stage earns if the search finds a failure. It is a limit and no deduction, so that one bug is not charged twice."""
+DEFAULT_SEARCH_PENALTY = 20
+"""The percentage of its points that a stage cannot earn if its search fails or is cut short.
+
+It lowers the maximum and is no deduction, so that one bug is not charged twice."""
 
 
 @attrs.frozen(kw_only=True)
 class FirstFailure:
-    """The first run of a solution that fails."""
+    """The first run of a solution that fails, or a search that is cut short."""
 
     stage: int
     case: str
@@ -60,29 +64,34 @@ def check_project(
     file_name: str,
     on_progress: Callable[[str], None],
     case: str | None = None,
+    search_penalty: int = DEFAULT_SEARCH_PENALTY,
 ) -> Report:
-    """Returns the report for these stages, or for all if there are none. Raises `SolutionError` if the file is not valid Python.
+    """Returns the report for these stages, or else for the required ones. Raises `SolutionError` if the file is not valid Python.
 
     `seeds` is the number of random runs, and the budget of the search grows with it. With `case`, only the run of that name is played,
     whatever `stages` and `seeds` are.
     """
-    grading = _Grading(project, StudentCode(source, file_name), language)
+    code = StudentCode(source, file_name)
+    grading = _Grading(project, code, language, search_penalty)
     if case is not None:
-        return grading.single_run_report(case)
-    graded = stages or range(1, len(project.stages) + 1)
+        return _with_channel_flagged(grading.single_run_report(case), code, language)
+    if (missing := project.missing_stage(stages)) is not None:
+        raise SolutionError("snapshots.no-such-stage", **missing)
+    graded = stages or project.required_stages
     rows: list[str] = []
     for number in graded:
         for row in grading.grade_stage(number, seeds):
             rows.append(row)
             on_progress(row)
     score = int(100 * grading.points / sum(project.stages[number - 1].points for number in graded))
-    return grading.report(rows, score, only_stages=stages)
+    return _with_channel_flagged(grading.report(rows, score, only_stages=stages), code, language)
 
 
-def first_failure(project: Project, source: str, *, seeds: int = DEFAULT_SEEDS) -> FirstFailure | None:
+def first_failure(project: Project, source: str, *, seeds: int = DEFAULT_SEEDS, stages: Sequence[int] = ()) -> FirstFailure | None:
     """Plays the runs of `check_project`, the cheapest first, until one fails. Returns None exactly if the solution scores 100."""
     trials = Trials(project, StudentCode(source, project.file_name))
-    stages = range(1, len(project.stages) + 1)
+    stages = stages or project.required_stages
+    budgets = {stage: trials.budget(stage, seeds) for stage in reversed(stages) if seeds}
 
     def runs() -> Iterator[tuple[Trial, ProjectRun]]:
         for stage in stages:
@@ -91,23 +100,42 @@ def first_failure(project: Project, source: str, *, seeds: int = DEFAULT_SEEDS) 
             for stage in stages:
                 trial = trials.random(stage, seed)
                 yield trial, trials.play(trial)
-        for stage in reversed(stages) if seeds else ():
-            yield from trials.searched(stage, project.stages[stage - 1].search_steps_per_seed * seeds)
+        for stage, budget in budgets.items():
+            yield from trials.searched(stage, budget)
 
     for trial, run in runs():
         if run.finding is not None:
             return FirstFailure(stage=trial.stage, case=trial.name, finding=run.finding)
+    for stage, budget in budgets.items():
+        if budget.is_cut_short:
+            finding = Finding(key="search-too-costly", kind=PROGRESS, text=_why_cut_short(stage, budget), at_us=0, node=None)
+            return FirstFailure(stage=stage, case="search", finding=finding)
     return None
+
+
+def _why_cut_short(stage: int, budget: Budget) -> str:
+    advice = phrase("projects.search-long-loops" if budget.has_long_loops else "projects.search-many-steps")
+    return phrase("projects.search-too-costly", stage=stage, count=budget.schedules, advice=advice)
+
+
+def _with_channel_flagged(report: Report, code: StudentCode, language: str) -> Report:
+    """Returns a report, or one with the status `flagged` if the nodes have used a file or a socket that the grader cannot isolate."""
+    if code.channels.first_use is None:
+        return report
+    return flagged(report, say("projects.uses-channel", language, place=" ".join(code.channels.first_use.split())), language)
 
 
 class _Grading:
     """The runs of one solution, and the failures that they have found so far."""
 
-    def __init__(self, project: Project, code: StudentCode, language: str) -> None:
+    def __init__(self, project: Project, code: StudentCode, language: str, search_penalty: int) -> None:
         self.points = Fraction(0)
         self._project = project
         self._trials = Trials(project, code)
         self._language = language
+        self._percent_without_search = 100 - search_penalty
+        self._cut_short: list[str] = []
+        """The explanation of each search that was cut short."""
         self._failures: list[tuple[Trial, ProjectRun]] = []
         self._played: list[PlayedRun] = []
 
@@ -131,7 +159,7 @@ class _Grading:
             has_passed, row = self._search(number, seeds)
             yield result_row(has_passed, row)
             if not has_passed:
-                share = min(share, SEARCH_FAILURE_SHARE)
+                share = min(share, Fraction(self._percent_without_search, 100))
         self.points += stage.points * share
         earned = f"{int(10 * stage.points * share) / 10:g}"
         yield f"        {say('projects.points', language, points=earned, total=stage.points)}"
@@ -139,6 +167,9 @@ class _Grading:
     def report(self, rows: Sequence[str], score: int, *, only_stages: Sequence[int]) -> Report:
         language, title = self._language, self._project.title(self._language)
         lines, summary, trace, explained_run = [title, "", *rows], "", None, None
+        if self._cut_short:
+            summary = translate(self._cut_short[0], language)
+            lines += ["", paragraph(summary)]
         if self._failures:
             failed_trial, failed = self._clearest_failure()
             trial = self._trials.shrunk(failed_trial, failed)
@@ -157,13 +188,17 @@ class _Grading:
         if only_stages:
             key = "projects.only-stage" if len(only_stages) == 1 else "projects.only-stages"
             lines.append(say(key, language, stage=", ".join(map(str, only_stages))))
+        elif score == 100:
+            optional = [number for number, stage in enumerate(self._project.stages, 1) if stage.is_optional]
+            lines += [paragraph(say("snapshots.not-graded", language, stage=number)) for number in optional]
         violated = {run.finding.kind for _, run in self._failures if run.finding is not None}
+        if_not_violated = None if self._cut_short else True
         return Report(
             lab=self._project.name,
-            status="failed" if self._failures else "passed",
+            status="failed" if self._failures or self._cut_short else "passed",
             score=score,
-            is_safe=SAFETY not in violated,
-            makes_progress=PROGRESS not in violated,
+            is_safe=False if SAFETY in violated else if_not_violated,
+            makes_progress=False if PROGRESS in violated else if_not_violated,
             summary=printable_lines(" ".join(summary.split())),
             text=printable_lines("\n".join([*lines, say("labs.score", language, score=score)])),
             trace=trace,
@@ -214,14 +249,16 @@ class _Grading:
         return run.finding is None
 
     def _search(self, stage: int, seeds: int) -> tuple[bool, str]:
-        """Searches until a schedule fails or the budget is used. Returns whether all have passed, and the text for the score table."""
-        budget = self._project.stages[stage - 1].search_steps_per_seed * seeds
-        count = 0
-        for trial, run in self._trials.searched(stage, budget):
-            count += 1
+        """Searches until a schedule fails or the budget is used. Returns whether the search has passed, and its row of the score."""
+        budget = self._trials.budget(stage, seeds)
+        for count, (trial, run) in enumerate(self._trials.searched(stage, budget), 1):
             if run.finding is not None:
                 self._keep(trial, run)
-                return False, say("projects.search-failed", self._language, count=count, percent=SEARCH_FAILURE_SHARE * 100)
+                return False, say("projects.search-failed", self._language, count=count, percent=self._percent_without_search)
+        if budget.is_cut_short:
+            self._cut_short.append(_why_cut_short(stage, budget))
+            return False, say("projects.search-cut-short", self._language, percent=self._percent_without_search)
+        count = budget.schedules
         return True, say("projects.search-passed" if seeds >= DEFAULT_SEEDS else "projects.search-shortened", self._language, count=count)
 
     def _clearest_failure(self) -> tuple[Trial, ProjectRun]:

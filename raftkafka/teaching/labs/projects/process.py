@@ -1,7 +1,8 @@
 """Runs a student's class as the process of a simulated machine, and gives it its environment (`env` in the handouts).
 
 Invariants
-- Each process runs the student's file anew, so nodes share no variable, and only the disk survives a restart.
+- Each process runs the student's file anew and has its own state of the imported modules, so nodes share no variable, and only
+  the disk survives a restart.
 - The checker has seen the current disk before it sees a message, a response or a sync.
 """
 
@@ -29,7 +30,8 @@ from raftkafka.teaching.labs.projects.interface import (
 )
 from raftkafka.teaching.labs.projects.node import Node
 from raftkafka.teaching.labs.projects.recorder import Recorder
-from raftkafka.teaching.labs.solution import SolutionError, StudentCode, UsageError
+from raftkafka.teaching.labs.projects.stalls.traffic import Received, TimerFired, TimerSet, Traffic
+from raftkafka.teaching.labs.solution import IsolatedCode, SolutionError, StudentCode, UsageError
 
 NEVER_MS = 10**9
 LONG_TIMER_MS, POSTPONED_MS = 100, 1_500
@@ -55,6 +57,7 @@ class Surroundings(Protocol):
     checker: Checker
     recorder: Recorder | None
     watcher: Watcher | None
+    traffic: Traffic | None
     is_over: bool
     is_checking_disk: bool
     running: int
@@ -80,6 +83,12 @@ def deliver(node: Node, action: Callable[[Process], None]) -> None:
         running.deliver(lambda now_ms: action(cast(Process, running.node)))
 
 
+def pending_timers(node: Node) -> dict[Hashable, int]:
+    """Returns in how many ms each timer of a node will fire."""
+    running = node.machine.process
+    return {} if running is None else cast(Process, running.node).pending_timers()
+
+
 class Process:
     """One process of a node. It has the parts of `NodePort` that a machine uses when its node opens no connections."""
 
@@ -89,23 +98,27 @@ class Process:
     def __init__(self, run: Surroundings, node: Node) -> None:
         self._run = run
         self._node = node
+        self._code = IsolatedCode(run.code)
         self._timers: dict[Hashable, tuple[int, bool]] = {}
         """The deadline of each timer, and whether it may still be postponed."""
         self._postponed: dict[Hashable, bool] = {}
         """The timers that are overdue, and whether each is a long one."""
         self._solution: Any = None
         self._lost_power = node.recover()
-        self._disk = Disk(copied(node.stored), self._sync)
+        self._written = run.checker.written_form(node.stored)
+        """The values of the disk that the checker has seen last."""
+        self._disk = Disk(copied(self._written), self._sync)
 
     def start(self, now_ms: int, wall_ms: int) -> None:
         run, node = self._run, self._node
         run.checker.started(node, lost_power=self._lost_power)
         run.running = node.id
         try:
-            defined = run.code.load()
+            defined = self._code.load()
         except SolutionError as error:
             run.fail(node.id, error)
             return
+        run.count_work(iterations=run.code.steps)
         node.is_starting = True
         self._call(lambda: self._construct(defined))
         node.is_starting = False
@@ -114,6 +127,8 @@ class Process:
 
     def receive(self, message: Message) -> None:
         run, node = self._run, self._node
+        if run.traffic is not None:
+            run.traffic.received.append(Received(run.world.now_us, node.id, message, node.stored))
         if run.is_over or run.checker.is_outdated(node, message):
             return
         run.checker.received(node, message)
@@ -138,6 +153,8 @@ class Process:
                 self._postponed[name] = True
                 continue
             self._cancel_timer(name)
+            if self._run.traffic is not None:
+                self._run.traffic.timers_fired.append(TimerFired(self._run.world.now_us, self._node.id, name))
             if self._run.recorder is not None:
                 self._run.recorder.timer_fired(self._node.id, name)
             self._call(lambda name=name: self._solution.on_timer(name))  # type: ignore[misc]
@@ -147,6 +164,11 @@ class Process:
         while self._postponed:
             name, is_long = self._postponed.popitem()
             self._timers[name] = (0, is_long)
+
+    def pending_timers(self) -> dict[Hashable, int]:
+        """Returns in how many ms each timer will fire."""
+        now_ms = self._node.machine.clock.now_ms()
+        return {name: max(0, deadline_ms - now_ms) for name, (deadline_ms, _) in self._timers.items()}
 
     def next_deadline_ms(self) -> int:
         return min(self._timers.values())[0] if self._timers else self._node.machine.clock.now_ms() + NEVER_MS
@@ -169,6 +191,9 @@ class Process:
             send, respond, apply = self._send, self._respond, self._apply
             set_timer, cancel_timer = self._set_timer, self._cancel_timer
             now = staticmethod(lambda: self._run.world.now_us // US_PER_MS)
+            if self._run.checker.log_limit is not None:
+                log_limit = self._run.checker.log_limit
+                snapshot, restore = self._snapshot, self._restore
 
         return Env()
 
@@ -181,7 +206,7 @@ class Process:
         if run.recorder is not None:
             action = run.recorder.stepping(self._node, action)
         try:
-            run.code.guarded(action)
+            self._code.call(action)
             run.count_work(iterations=run.code.steps)
             run.code.guarded(self._show_disk)
         except SolutionError as error:
@@ -194,16 +219,19 @@ class Process:
     def _show_disk(self) -> None:
         """Shows the checker how the student's code has changed the disk."""
         node, current = self._node, values_of(self._disk)
-        if current == node.stored:
+        if current == self._written:
             return
         log = current.pop("log", None)
         if not isinstance(log, list):
             raise UsageError(phrase("projects.not-a-list", what="disk.log", value=short(log)))
-        require_entries(log[len(node.log) :] if log[: len(node.log)] == node.log else log, "disk.log")
-        for name, empty in self._run.checker.EMPTY_DISK.items():
-            if name != "log" and type(current.get(name)) not in (int, type(empty)):
+        checker, old_log = self._run.checker, self._written["log"]
+        require_entries(log[len(old_log) :] if log[: len(old_log)] == old_log else log, "disk.log")
+        for name, empty in checker.EMPTY_DISK.items():
+            if name != "log" and name not in checker.UNTYPED_ON_DISK and type(current.get(name)) not in (int, type(empty)):
                 raise UsageError(phrase("projects.not-an-integer", what=f"disk.{name}", value=short(current.get(name))))
-        before, node.stored = node.stored, {**copied(current), "log": list(log)}
+        written = {**copied(current), "log": list(log)}
+        before, node.stored = node.stored, checker.stored_form(node, written)
+        self._written = written
         if self._run.recorder is not None:
             self._run.recorder.disk_changed(node, before)
         self._run.is_checking_disk = True
@@ -254,11 +282,22 @@ class Process:
             self._run.recorder.applied(self._node.id, index, command)
         self._run.checker.applied(self._node, index, command)
 
+    def _snapshot(self) -> object:
+        # This and `_restore` do not show the disk, because a node calls them between its changes of the snapshot and of the log.
+        return self._run.checker.snapshot_taken(self._node)
+
+    def _restore(self, state: object) -> None:
+        if self._run.recorder is not None:
+            self._run.recorder.restored(self._node.id, state)
+        self._run.checker.restored(self._node, state)
+
     def _set_timer(self, name: Hashable, ms: float) -> None:
         if not isinstance(ms, int | float) or not 0 <= ms < NEVER_MS:
             raise UsageError(phrase("projects.bad-timer", value=short(ms)))
         self._postponed.pop(name, None)
         self._timers[name] = (self._node.machine.clock.now_ms() + round(ms), ms >= LONG_TIMER_MS)
+        if self._run.traffic is not None and ms >= LONG_TIMER_MS and self._node.handling is not None:
+            self._run.traffic.timers_set.append(TimerSet(self._node.handling, self._node.id, name))
 
     def _cancel_timer(self, name: Hashable) -> None:
         self._postponed.pop(name, None)

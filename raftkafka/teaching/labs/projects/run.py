@@ -11,7 +11,9 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any, NoReturn, cast
 
-from raftkafka.base.texts import phrase
+import attrs
+
+from raftkafka.base.texts import joined, phrase
 from raftkafka.broker.node_port import NodePort
 from raftkafka.faults.kinds import ALL
 from raftkafka.simulation.events import US_PER_MS, US_PER_SECOND
@@ -19,12 +21,14 @@ from raftkafka.simulation.faults import ACTIONS, Fault, FaultPlan, Nemesis
 from raftkafka.simulation.network import NetworkSettings
 from raftkafka.simulation.world import World, WorldSettings
 from raftkafka.teaching.labs.contracts import PROGRESS, SAFETY
-from raftkafka.teaching.labs.projects.checker import Checker, Finding
-from raftkafka.teaching.labs.projects.interface import CLIENT, CONTROLLER, Host, Message, name_of, number_of
+from raftkafka.teaching.labs.projects.checker import Checker, Finding, text_id
+from raftkafka.teaching.labs.projects.interface import CLIENT, CONTROLLER, Disk, Host, Message, name_of, number_of
 from raftkafka.teaching.labs.projects.node import Node
 from raftkafka.teaching.labs.projects.process import Process, Watcher, deliver
 from raftkafka.teaching.labs.projects.recorder import OUTPUT, Recorder
 from raftkafka.teaching.labs.projects.search.storms import StormDetector
+from raftkafka.teaching.labs.projects.stalls.diagnosis import STORM_US, Diagnosis, Stall, Wait
+from raftkafka.teaching.labs.projects.stalls.traffic import Received, Sent, Traffic
 from raftkafka.teaching.labs.solution import SolutionError, StudentCode, UsageError
 
 NETWORK = NetworkSettings(min_delay_us=2_000, mean_extra_delay_us=1_500)
@@ -36,8 +40,7 @@ MAX_STEPS = 40_000
 MAX_STEPS_PER_SECOND = 10_000
 """The limit within one simulated second. At this rate, a run of a few seconds would exceed `MAX_STEPS` anyway."""
 ENTRIES_PER_STEP = 10
-ITERATIONS_PER_STEP = 100
-"""This many entries in a message, or calls and loop iterations of the student's code, take about as long as one step."""
+"""This many entries in a message take about as long as one step."""
 AFTERMATH_MS = 2_000
 """How long a run continues after a mistake, to show the damage."""
 
@@ -66,6 +69,11 @@ def _deliver_all(target: Host, message: Message) -> Sequence[int]:
     return DELIVER
 
 
+def _text_of(stall: Stall) -> str:
+    text = phrase(text_id(stall.key), node=name_of(stall.node or ""), **stall.values)
+    return joined(" ", [text, stall.note]) if stall.note else text
+
+
 class ProjectRun:
     """The nodes, their checker and the network between them. With `records`, it also keeps what a report and the viewer show."""
 
@@ -92,10 +100,19 @@ class ProjectRun:
         self.responses: dict[Message, Mapping[str, Any]] = {}
         self.watcher: Watcher | None = None
         """The search, if it drives this run."""
+        self.traffic: Traffic | None = Traffic()
+        self.lacks_traffic = False
+        """Whether the run has stalled without keeping its `traffic`. It then has no finding, and must be played again with it."""
+        self.diagnosis: type[Diagnosis] = Diagnosis
+        """The class that explains a lack of progress."""
         self.extra_patience_ms = 0
         """What the drivers add to the handout's time limits."""
         self.cost = 0
-        """The steps so far. Long messages and long loops count as several, so that a budget of steps also limits the time."""
+        """The steps so far. A long message counts as several."""
+        self.iterations = 0
+        """The function calls and loop iterations of the student's code so far."""
+        self.is_abandoned = False
+        """Whether this schedule of the search has ended without a verdict, because it needed too many steps."""
         self._rng = self.world.rng("messages")
         self._held: list[tuple[Host, Message, Callable[[], None]]] = []
         self._active_faults: list[tuple[Fault, Callable[[], None]]] = []
@@ -103,21 +120,28 @@ class ProjectRun:
         self._rate_checked_us = 0
         self._storm_detector: StormDetector | None = None
         self._steps = 0
+        self._last_wait = Wait(0, 0)
         self._requests: list[Message] = []
         self.world.checks.append(self._stop_if_over)
 
     def play(self, case: Callable[[], None]) -> None:
-        """Runs a case until it returns or the checker has ended the run."""
+        """Runs a case until it returns or the checker has ended the run. The result is void if `Libraries.must_repeat_run`."""
         state = random.getstate()
         random.seed(self.world.seed)
         recorder = self.recorder
         OUTPUT.sink = None if recorder is None else lambda line: recorder.printed(self.running, line)
         try:
-            with contextlib.redirect_stdout(OUTPUT), contextlib.redirect_stderr(OUTPUT), contextlib.suppress(_Over):
+            with (
+                contextlib.redirect_stdout(OUTPUT),
+                contextlib.redirect_stderr(OUTPUT),
+                self.code.libraries.watching(Message, Disk, Process, OUTPUT),
+                contextlib.suppress(_Over),
+            ):
                 case()
         finally:
             random.setstate(state)
             OUTPUT.sink = None
+            self.traffic = None  # The grader keeps the runs that have failed.
             self.world.heap.abandon()
 
     @property
@@ -130,15 +154,11 @@ class ProjectRun:
         """The keys of the mistake and of the damage. A shrunken run must have the same."""
         return [finding.key for finding in (self.first_mistake, self.first_damage) if finding is not None]
 
-    @property
-    def is_healthy(self) -> bool:
-        """Whether no fault that a case has injected is active."""
-        return not self._active_faults
-
     # For the nodes' processes and the checker
 
     def count_work(self, *, entries: int = 0, iterations: int = 0) -> None:
-        self.cost += entries // ENTRIES_PER_STEP + iterations // ITERATIONS_PER_STEP
+        self.cost += entries // ENTRIES_PER_STEP
+        self.iterations += iterations
 
     def count_step(self, node: int) -> None:
         self._steps += 1
@@ -147,7 +167,7 @@ class ProjectRun:
             self._watch_for_storm(node)
         if self._steps > MAX_STEPS:
             if self._storm_detector is not None and not self._storm_detector.is_storm(self.world.now_us):
-                self.is_over = True  # The schedule ends without a verdict.
+                self.is_over = self.is_abandoned = True
             self._end_storm(node, phrase("projects.too-many-steps", steps=f"{MAX_STEPS:,}"))
 
     def fail(self, node: int, error: SolutionError) -> None:
@@ -155,7 +175,7 @@ class ProjectRun:
 
     def mistake(self, node: int, key: str, /, *, kind: str = SAFETY, **values: object) -> None:
         if self.first_mistake is None and not self.is_over:
-            text = phrase(f"projects.{key}", node=name_of(node), **values)
+            text = phrase(text_id(key), node=name_of(node), **values)
             self.first_mistake = self._found(node, key, kind, text)
             self.world.heap.schedule_after(AFTERMATH_MS * US_PER_MS, partial(setattr, self, "is_over", True))
 
@@ -168,6 +188,9 @@ class ProjectRun:
 
     def send(self, target: Host, message: Message) -> None:
         """Sends a message, unless the case's rule or an unreliable network decides otherwise."""
+        if self.traffic is not None:
+            sender = self.nodes.get(cast(int, message.sender))
+            self.traffic.sent.append(Sent(self.world.now_us, target, message, sender is not None and sender.handling is not None))
         if self.watcher is not None:
             self.watcher.sent(message)
         if self._storm_detector is not None:
@@ -212,19 +235,28 @@ class ProjectRun:
         return "error" not in self.responses.get(request, ["error"])
 
     def wait(self, duration_ms: int) -> None:
+        start_us = self.world.now_us
         self.world.run_for(duration_ms)
+        self._last_wait = Wait(start_us, self.world.now_us)
 
     def wait_until(self, condition: Callable[[], object], timeout_ms: int) -> bool:
-        return self.world.run_until(lambda: bool(condition()), timeout_ms=timeout_ms)
+        start_us, previous = self.world.now_us, self._last_wait
+        is_reached = self.world.run_until(lambda: bool(condition()), timeout_ms=timeout_ms)
+        if self.world.now_us > start_us:
+            is_retry = previous.has_timed_out and not is_reached
+            self._last_wait = Wait(previous.start_us if is_retry else start_us, self.world.now_us, has_timed_out=not is_reached)
+        return is_reached
 
     def stalled(self, node: int | None, key: str, /, **values: object) -> NoReturn:
-        """Fails the run, because the nodes did not do what every correct solution does. `node` is the one to look at."""
-        if self.first_mistake is None:
-            self._end(node, key, PROGRESS, phrase(f"projects.{key}", node=name_of(node or ""), **values))
+        """Fails the run, because the nodes did not do what every correct solution does. The diagnosis may name another node or cause."""
+        if self.first_mistake is None and (diagnosis := self._diagnosis_of(self._last_wait)) is not None:
+            stall = diagnosis.explained(Stall(node, key, values))
+            self._end(stall.node, stall.key, PROGRESS, _text_of(stall), diagnosis.exchange(stall.hosts))
         raise _Over
 
     def favour(self, node: int | None, *, without_timers: Collection[int] = ()) -> None:
         """Chooses whose timers fire on time, and lets the overdue timers of those nodes fire now."""
+        self._last_wait = Wait(self.world.now_us, self.world.now_us)
         resumed = set(self.without_timers) - set(without_timers)
         self.favoured = node
         self.without_timers = without_timers
@@ -292,6 +324,8 @@ class ProjectRun:
         def arrive() -> None:
             if target == CONTROLLER:
                 assert self.to_controller is not None
+                if self.traffic is not None:
+                    self.traffic.received.append(Received(self.world.now_us, target, message, {}))
                 self.to_controller(message)
             elif (node := self.nodes[cast(int, target)]).machine.process is None:
                 return
@@ -305,6 +339,7 @@ class ProjectRun:
         return partial(network.send_datagram, *path, arrive, in_order=self.checker.KEEPS_ORDER, message_type=message.type)
 
     def _fault_changed(self, fault: Fault, phase: str) -> None:
+        self._last_wait = Wait(self.world.now_us, self.world.now_us)
         if (fault.kind, fault.node) == (UNRELIABLE, ALL):
             self._unreliable += 1 if phase == "begin" else -1
         if self.recorder is not None:
@@ -321,19 +356,32 @@ class ProjectRun:
         self._rate_checked_us = now_us
 
     def _end_storm(self, node: int, text: str) -> None:
-        node, text = self.checker.cause_of_storm() or (node, text)
-        self._end(node, "too-many-steps", PROGRESS, text)
+        wait = Wait(max(0, self.world.now_us - 2 * STORM_US), self.world.now_us, has_timed_out=True)
+        if not self.is_over and (diagnosis := self._diagnosis_of(wait)) is not None:
+            stall = diagnosis.storm(node)
+            self._end(stall.node, "too-many-steps", PROGRESS, joined(" ", [text, _text_of(stall)]), diagnosis.exchange(stall.hosts))
+            if stall.key != "cause-unknown" and self.first_damage is not None:
+                self.first_damage = attrs.evolve(self.first_damage, place="")  # The line that made the last step is not to blame.
         if self.code.running_line():
             raise UsageError("")  # The student's code may be in a loop that sends.
 
-    def _end(self, node: int | None, key: str, kind: str, text: str) -> None:
+    def _diagnosis_of(self, wait: Wait) -> Diagnosis | None:
+        """Returns the diagnosis of a wait. Without the traffic there is none, and the run ends."""
+        if self.traffic is None:
+            self.lacks_traffic = self.is_over = True
+            return None
+        running = [node.id for node in self.nodes.values() if node.is_running]
+        with_timers = [node for node in running if self.favoured in (None, node) and node not in self.without_timers]
+        return self.diagnosis(self.checker, self.traffic, wait, with_timers=with_timers)
+
+    def _end(self, node: int | None, key: str, kind: str, text: str, exchange: Sequence[str] = ()) -> None:
         if not self.is_over:
-            self.first_damage = self._found(node, key, kind, text)
+            self.first_damage = self._found(node, key, kind, text, exchange)
             self.is_over = True
 
-    def _found(self, node: int | None, key: str, kind: str, text: str) -> Finding:
+    def _found(self, node: int | None, key: str, kind: str, text: str, exchange: Sequence[str] = ()) -> Finding:
         place = "" if self.is_checking_disk else self.code.running_line()
-        finding = Finding(key=key, kind=kind, text=text, at_us=self.world.now_us, node=node, place=place)
+        finding = Finding(key=key, kind=kind, text=text, at_us=self.world.now_us, node=node, place=place, exchange=exchange)
         if self.recorder is not None:
             self.recorder.found(finding)
         return finding

@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 import re
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 
 import attrs
 
@@ -15,10 +16,14 @@ from raftkafka.simulation.faults import Fault, FaultPlan, FaultSettings, draw_pl
 from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.workload.settings import WorkloadSettings
 from raftkafka.teaching.labs.projects.project import Case, Project
+from raftkafka.teaching.labs.projects.raft.checker import RaftChecker
 from raftkafka.teaching.labs.projects.run import UNRELIABLE, ProjectRun
 from raftkafka.teaching.labs.projects.search import guide
+from raftkafka.teaching.labs.projects.search.budget import Budget
 from raftkafka.teaching.labs.projects.search.player import Player
 from raftkafka.teaching.labs.projects.search.schedule import Schedule, parse_schedule
+from raftkafka.teaching.labs.projects.stalls.kafka import KafkaDiagnosis
+from raftkafka.teaching.labs.projects.stalls.raft_snapshots import SnapshotDiagnosis
 from raftkafka.teaching.labs.solution import StudentCode
 
 DURATION_MS, REQUESTS_PER_SECOND = 3_000, 12
@@ -39,7 +44,7 @@ class Trial:
     def description(self, *, is_shrunk: bool) -> str:
         """Returns a phrase that says what happens in the run."""
         if isinstance(self.case, Case):
-            return phrase(f"projects.case-{self.case.name}")
+            return phrase(f"{self.case.catalogue}.case-{self.case.name}")
         if isinstance(self.case, Schedule):
             return phrase("projects.search-run" if self.case.moves else "projects.search-batch-run", count=self.case.burst)
         return phrase("projects.random-run" if is_shrunk else "labs.random-run", seed=self.seed, count=len(self.case.plan.faults))
@@ -67,8 +72,12 @@ class Trials:
         profile = Profile(node_count=node_count, duration_ms=DURATION_MS, workload=WorkloadSettings(batches_per_second=REQUESTS_PER_SECOND))
         return Trial(name=f"random-{stage}-{seed}", stage=stage, seed=seed, case=shrink.Case(profile, FaultPlan.of(faults)))
 
-    def searched(self, stage: int, budget: int, *, search_seed: int = 0) -> Iterator[tuple[Trial, ProjectRun]]:
-        """Plays the schedules of the search until they have used a budget of steps, and yields each with its run."""
+    def budget(self, stage: int, seeds: int) -> Budget:
+        """Returns a new budget for the search of a stage that has this many random runs."""
+        return Budget.for_seeds(seeds, steps_per_seed=self._project.stages[stage - 1].search_steps_per_seed)
+
+    def searched(self, stage: int, budget: Budget, *, search_seed: int = 0) -> Iterator[tuple[Trial, ProjectRun]]:
+        """Plays the schedules of the search until the budget is used, and yields each with its run."""
         search = guide.Guide(self._schedule_player(stage), seed=f"{stage}/{search_seed}")
         for schedule, run in search.runs(budget, has_writes=self._project.stages[stage - 1].has_writes):
             yield _schedule_trial(stage, schedule), run
@@ -94,11 +103,12 @@ class Trials:
             run, _ = self._schedule_player(trial.stage, records=records)(case, lambda player: None)
             return run
         node_count = case.node_count if isinstance(case, Case) else case.profile.node_count
-        run = ProjectRun(self._code, project.checker, stage=trial.stage, seed=trial.seed, node_count=node_count, records=records)
-        if isinstance(case, Case):
-            run.play(lambda: case.script(run))
-        else:
-            run.play(lambda: project.random_run(run, case.plan, case.profile.duration_ms, case.profile.workload.batches_per_second))
+        random_run = project.stages[trial.stage - 1].random_run or project.random_run
+        for run in self._attempts(stage=trial.stage, seed=trial.seed, node_count=node_count, records=records):
+            if isinstance(case, Case):
+                run.play(partial(case.script, run))
+            else:
+                run.play(partial(random_run, run, case.plan, case.profile.duration_ms, case.profile.workload.batches_per_second))
         return run
 
     def shrunk(self, trial: Trial, failed: ProjectRun) -> Trial:
@@ -117,12 +127,29 @@ class Trials:
 
         def play(schedule: Schedule, after_move: Callable[[Player], None]) -> tuple[ProjectRun, Player]:
             node_count = project.node_counts[schedule.seed % len(project.node_counts)]
-            run = ProjectRun(self._code, project.checker, stage=stage, seed=schedule.seed, node_count=node_count, records=records)
-            player = project.player(run, schedule)
-            run.play(lambda: player.play(after_move))
+            for run in self._attempts(stage=stage, seed=schedule.seed, node_count=node_count, records=records, is_search=True):
+                player = (project.stages[stage - 1].player or project.player)(run, schedule)
+                run.play(partial(player.play, after_move))
             return run, player
 
         return play
+
+    def _attempts(self, *, stage: int, seed: int, node_count: int, records: bool, is_search: bool = False) -> Iterator[ProjectRun]:
+        """Yields new runs for the caller to play, until the result of one is valid. That is nearly always the first.
+
+        A run is void if its nodes may have shared state. A run of the search is also void if it stalls: to save time, the search keeps
+        the traffic that explains a stall only when it repeats such a run.
+        """
+        keeps_traffic = records or not is_search
+        while True:
+            run = ProjectRun(self._code, self._project.checker, stage=stage, seed=seed, node_count=node_count, records=records)
+            run.diagnosis = SnapshotDiagnosis if isinstance(run.checker, RaftChecker) else KafkaDiagnosis
+            if not keeps_traffic:
+                run.traffic = None
+            yield run
+            if not (run.lacks_traffic or self._code.libraries.must_repeat_run):
+                return
+            keeps_traffic = True
 
 
 def _schedule_trial(stage: int, schedule: Schedule) -> Trial:

@@ -37,6 +37,8 @@ class RaftDetails:
     deadline_ms: int | None = None
     """When the election timer expires, on the node's own clock. A leader has no election timer."""
     remaining_ms: int = attrs.field(default=0, eq=False)
+    snapshot_epoch: int | None = None
+    """The epoch of the last entry in the node's snapshot, if it has one."""
 
 
 @attrs.frozen(kw_only=True)
@@ -51,7 +53,8 @@ class PartitionDetails:
 class ReplicaState:
     """The state of one replica of a partition or of the metadata log.
 
-    `isr` is the leader's current ISR, and `proposed_isr` is the ISR of its pending AlterPartition request.
+    `isr` is the leader's current ISR, and `proposed_isr` is the ISR of its pending AlterPartition request. In a Raft log, a
+    snapshot has replaced the entries below `log_start_offset`, which therefore equals the paper's lastIncludedIndex.
     """
 
     role: str
@@ -167,15 +170,17 @@ def _states_of(node: BrokerNode, max_partitions: int | None) -> Iterator[tuple[s
 
 def _raft_details(raft: RaftState, now_ms: int) -> RaftDetails:
     role = raft.role
+    snapshot_epoch = raft.snapshot.epoch if raft.snapshot is not None else None
     if isinstance(role, Leader):
         progress = tuple((node_id, each.next_offset, each.match_offset) for node_id, each in sorted(role.replicas.items()))
-        return RaftDetails(voted_for=raft.voted_for, progress=progress)
+        return RaftDetails(voted_for=raft.voted_for, progress=progress, snapshot_epoch=snapshot_epoch)
     votes = role.votes if isinstance(role, Prospective | Candidate) else {}
     return RaftDetails(
         voted_for=raft.voted_for,
         votes=tuple(sorted(node_id for node_id, granted in votes.items() if granted)),
         deadline_ms=role.deadline_ms,
         remaining_ms=role.deadline_ms - now_ms,
+        snapshot_epoch=snapshot_epoch,
     )
 
 

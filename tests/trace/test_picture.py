@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -24,15 +24,15 @@ CAPTION = "<b>Text stays text.</b> This caption is as long as the longer steps o
 PLAN = "600 ms +2200 isolate-leader all 1\n3300 ms +400 kill-all all"
 
 
-def save_run(path: Path, plan: str) -> Path:
-    """Saves the page of a run with acks=1 and the given fault plan."""
+def save_run(path: Path, plan: str, settings: Mapping[str, Any] | None = None) -> Path:
+    """Saves the page of a run with acks=1, the given fault plan, and further settings of its profile."""
     recorders: list[RunRecorder] = []
 
     def watch(world: World) -> RunRecorder:
         recorders.append(RunRecorder(world))
         return recorders[0]
 
-    profile = with_settings(load_profile("lesson"), {"workload.acks_one_share": 1.0})
+    profile = with_settings(load_profile("lesson"), {"workload.acks_one_share": 1.0, **(settings or {})})
     result = run_seed(2, profile=profile, plan=FaultPlan.parse(plan), watch=watch)
     path.write_text(page_of(recorders[0], result, focus=Focus(at_us=500_000, caption=CAPTION, nodes=("n1",))), encoding="utf-8")
     return path
@@ -113,6 +113,23 @@ def test_wiped_records_are_still_labelled_as_erased_after_the_restart(page: Any,
     )
     page.evaluate("at => { viewer.show({ view: 'logs', at }); draw(); }", restarted)
     expect(page.locator(".log[data-node=n2]")).to_contain_text("erased")
+
+
+def test_snapshot_is_drawn_in_place_of_the_discarded_entries(page: Any, saved: Path) -> None:
+    settings = {"properties.metadata.log.max.record.bytes.between.snapshots": "1", "duration_ms": 1_500}
+    page.goto(save_run(saved.with_name("snapshots.html"), "300 ms +700 kill n2", settings).as_uri())
+    installed = page.evaluate("model.events.findLast((event) => event.text.startsWith('installs a snapshot'))")
+    index, term = re.findall(r"\d+", installed["text"])
+    page.evaluate("at => { viewer.show({ view: 'raft', at, messages: ['Snapshot'] }); draw(); }", installed["at"])
+    row = page.locator(f".log[data-node={installed['who']}]")
+    expect(row.locator(".snapshot text")).to_have_text(f"snapshot up to index {index}, term {term}")
+    expect(row.locator(".record")).to_have_count(0)
+    labels = page.evaluate("trafficAt(sceneAt(QUORUM, state.cursor), ['Snapshot']).map(({ label }) => [label.name, label.detail])")
+    assert ["InstallSnapshot", f"up to index {index}"] in labels
+
+    page.set_viewport_size(PHONE)  # The logs no longer fit, so some indexes are left out.
+    page.evaluate("draw()")
+    expect(row.locator(".snapshot text")).to_contain_text(index)
 
 
 def test_only_the_selected_messages_are_shown(page: Any) -> None:

@@ -26,7 +26,7 @@ function messageArrows(traffic, boxOf, room) {
 /** Returns the longest label of a message that fits, and its estimated width. */
 function fittingLabel({ label: { name, detail }, status, isResponse, to }, room) {
   const mark = status === "lost" || status === "blocked" ? `✕ ${t(`message.${status}`)} → ${to}: ` : "";
-  const widthOf = (text) => 14 + [...text].reduce((sum, letter) => sum + (letter > "\u2fff" ? 11.5 : /[A-Z_]/.test(letter) ? 7.8 : 6.3), 0);
+  const widthOf = (text) => 14 + estimatedWidth(text);
   const cross = mark && "✕ ";
   const choices = [mark + [name, detail].filter(Boolean).join(" · "), isResponse && detail && mark + detail, mark + name, cross + ((isResponse && detail) || name)].filter(Boolean);
   const text = choices.find((each) => widthOf(each) <= room) ?? choices.at(-1);

@@ -34,6 +34,11 @@ function tag(name, attributes, ...children) {
   return { name, attributes, children };
 }
 
+/** Returns the approximate width of a label in the picture, whose font has 11 pixels. Measuring it would force a layout. */
+function estimatedWidth(text) {
+  return [...text].reduce((sum, letter) => sum + (letter > "\u2fff" ? 11.5 : /[A-Z_]/.test(letter) ? 7.8 : 6.3), 0);
+}
+
 /** Joins the class names that are not false. */
 function classes(...names) {
   return names.filter(Boolean).join(" ");

@@ -64,6 +64,18 @@ function recordCells(scene, { name, divergesAt }, log, { columns, width, label =
   });
 }
 
+/** Returns a bar in place of the entries that a snapshot has replaced, with the longest label that fits. */
+function snapshotBar({ index, term }, { columns, width }) {
+  const right = boundaryX(columns, width, index);
+  if (!right) return null;
+  const withoutTerm = t("snapshot.upTo", { index });
+  const whole = term === null ? withoutTerm : t("snapshot.upToTerm", { index, term });
+  const text = [whole, withoutTerm, t("snapshot.short", { index }), `≤${index}`].find((each) => estimatedWidth(each) <= right - 4);
+  return tag("g", { class: "snapshot", "data-index": index },
+    tag("rect", { x: 1.5, y: 0.5, width: right - 3, height: RECORD_HEIGHT - 1, rx: 4 }, tag("title", {}, whole)),
+    tag("text", { x: right / 2, y: RECORD_HEIGHT / 2 }, text ?? "≤"));
+}
+
 function watermarkLine(x, top) {
   return tag("path", { class: "watermark", d: `M${x} ${top}V${RECORD_HEIGHT + 3}` });
 }
@@ -135,7 +147,8 @@ function logRow(scene, broker, layout) {
   const name = tag("text", { class: "name", x: -left, y: middle }, broker.name, !isNarrow && tag("tspan", { dx: 6 }, role));
   if (!replica) return [name, tag("text", { class: "note", x: 2, y: middle }, t(broker.outage && model.isSampled ? "log.unknown" : "log.unopened"))];
   return [
-    name, recordCells(scene, broker, replica, layout), scene.isRaft ? raftMarkers(broker, layout) : partitionMarkers(broker, layout),
+    name, recordCells(scene, broker, replica, layout), broker.snapshot && snapshotBar(broker.snapshot, layout),
+    scene.isRaft ? raftMarkers(broker, layout) : partitionMarkers(broker, layout),
     truncated && tag("g", { transform: `translate(0 ${RECORD_HEIGHT + (scene.isRaft ? 9 : 5)})` },
       tag("text", { class: "note bad", x: -left, y: middle }, isNarrow ? "✕" : t(broker.isErased ? "log.erased" : "log.truncated", { count: truncated.end - truncated.start })),
       recordCells(scene, broker, truncated, layout, true)),
@@ -179,6 +192,7 @@ function recordKey(scene) {
     epochs.map((epoch) => entry(`committed ${epochClass(epoch)}`, t(scene.isRaft ? "key.term" : "key.epoch", { epoch }))),
     entry("committed epoch-unknown", t("key.committed")), entry("uncommitted epoch-unknown", t("key.uncommitted")),
     scene.brokers.some((broker) => broker.divergesAt !== null) && entry("diverged", t("key.diverged")),
+    scene.brokers.some((broker) => broker.snapshot) && entry("snapshot", t("key.snapshot")),
     labelWidth(scene) > 0 && entry("content", shownFocus.contents.map((field) => t(`key.${field}`)).join(", ")),
     scene.isRaft && [tag("span", {}, "● matchIndex"), tag("span", {}, "▲ nextIndex"), tag("span", { class: "aside" }, t("key.raft"))],
   ];

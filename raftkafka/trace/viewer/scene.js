@@ -12,6 +12,12 @@ function epochOf(replica, offset) {
   return found;
 }
 
+/** Returns the snapshot that has replaced the start of a Raft log as {index, term} of its last entry, or null. The term may be null. */
+function snapshotOf({ start, epochs, details }) {
+  if (!start) return null;
+  return { index: start, term: details.snapshot_epoch ?? epochs.findLast(([, first]) => first < start)?.[0] ?? null };
+}
+
 /** Returns the first offset at which a replica has a record that the leader does not have and will never append, or null.
  *
  * Real nodes report at different times, so a follower may seem to be ahead of its leader. That is not a divergence in the leader's epoch. */
@@ -69,6 +75,7 @@ function brokerAt(subject, name, at, faults) {
   if (isUnreported) [truncated, replica] = [replica, { ...replica, start: 0, end: 0, highWatermark: 0, epochs: [] }];
   return {
     name, replica, truncated, isErased, outage: outage?.[2] ?? "", leads: leadership(subject, name, at), controls: leadership(QUORUM, name, at),
+    snapshot: subject === QUORUM && replica ? snapshotOf(replica) : null,
     isFenced: subject !== QUORUM && isFenced(name, at),
     faults: faults.filter((fault) => !fault.isClusterWide && fault.hosts.includes(name) && !PROCESS_FAULTS.test(fault.kind)),
   };
@@ -127,17 +134,19 @@ function electionTimer(who, at) {
 
 /** Chooses at most `count` columns for the logs of a scene. A column is an offset, or null for a run of offsets that is left out.
  *
- * Long logs keep the offsets around the places that matter: `wanted`, the ends, the high watermark, and where the logs differ. */
+ * Long logs keep the offsets around the places that matter: `wanted`, the ends of logs and snapshots, the high watermark, and where
+ * the logs differ. */
 function chooseColumns(scene, count, wanted = null) {
   const replicas = scene.brokers.flatMap((broker) => broker.replica ?? []);
   const logs = [...replicas, ...scene.brokers.flatMap((broker) => broker.truncated ?? [])];
   const end = Math.max(0, ...logs.map((log) => log.end));
-  const start = Math.min(end, ...logs.map((log) => log.start));
+  const start = scene.isRaft ? 0 : Math.min(end, ...logs.map((log) => log.start)); // A snapshot is drawn in place of its entries.
   if (end - start <= count) return Array.from({ length: count }, (_, index) => start + index);
   const leader = scene.leader?.replica;
   const places = [
     wanted, leader?.end, ...scene.brokers.flatMap((broker) => [broker.divergesAt, broker.truncated?.start]), leader?.highWatermark,
-    ...scene.groups.map((group) => group.offset), ...logs.map((log) => log.end), ...replicas.map((replica) => replica.highWatermark),
+    ...scene.groups.map((group) => group.offset), ...logs.map((log) => log.end), ...scene.brokers.map((broker) => broker.snapshot?.index),
+    ...replicas.map((replica) => replica.highWatermark),
   ].filter((place) => Number.isInteger(place) && place >= start && place <= end);
   const kept = new Set();
   const columns = () => [...kept].sort((a, b) => a - b).flatMap((offset) => (offset > start && !kept.has(offset - 1) ? [null, offset] : [offset]));

@@ -66,6 +66,7 @@ function raftDetail({ name, isResponse, text }) {
   }
   if (isResponse && name === "Append") return t(text.includes("accepted") ? "message.success" : "message.rejected");
   if (isResponse) return name === "Snapshot" ? "" : t(text.includes("granted") ? `message.granted${name}` : "message.rejected");
+  if (name === "Snapshot") return t("message.upTo", { index: /\bend (\d+)/.exec(text)[1] }); // An end offset equals the last index.
   if (name !== "Append") return `${t("raft.term")} ${Number(/^epoch (\d+)/.exec(text)[1]) + (name === "PreVote" ? 1 : 0)}`; // A pre-vote is for the next term.
   const [, first, last = first] = /entr(?:y|ies) (\d+)(?:\.\.(\d+))?/.exec(text) ?? [];
   return first === undefined ? t("message.heartbeat") : `${t("raft.index")} ${offsetRange(Number(first) + 1, Number(last) + 1)}`;

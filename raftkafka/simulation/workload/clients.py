@@ -270,7 +270,10 @@ class Clients:
                 await client.retry_pause()
                 continue
             codes = [each.error_code for each in response.responses]
-            self.recording.note(client.name, f"set {key}={value} for {', '.join(self.topics)}: {' '.join(map(error_name, codes))}")
+            result = " ".join(map(error_name, codes))
+            self.recording.note(
+                client.name, phrase("events.set-config", key=key, value=value, topics=", ".join(self.topics), result=result)
+            )
             if not any(codes):
                 return
             await client.retry_pause()

@@ -12,6 +12,7 @@ from typing import Any
 
 from raftkafka.base.ids import NodeId, PartitionKey
 from raftkafka.broker.node import BrokerNode
+from raftkafka.metadata.configs import ResourceType
 from raftkafka.metadata.image import PartitionRegistration
 from raftkafka.raft.messages import Entry
 from raftkafka.raft.roles import Leader
@@ -51,6 +52,10 @@ class NodeState:
         image = newest_image(self._cluster._world)
         broker = image.brokers.get(self._id) if image is not None else None
         return broker is None or broker.fenced
+
+    def config(self, name: str) -> str | None:
+        """Returns the value of a config of the topic in this node's own metadata, or None if the topic does not set it there."""
+        return self._node.components.services.image.configs.get(ResourceType.TOPIC, TOPIC).get(name)
 
     # The replica of the partition
 
@@ -122,6 +127,11 @@ class NodeState:
     @property
     def commit_index(self) -> int:
         return self._node.components.raft.state.high_watermark
+
+    @property
+    def snapshot_index(self) -> int:
+        """The index of the last entry that the node's snapshot has replaced, or 0 if it has no snapshot."""
+        return self._node.components.raft.state.log.start_offset
 
     def match_index(self, follower: NodeState) -> int:
         """Returns the highest index that this Raft leader knows a follower to have."""

@@ -311,7 +311,7 @@ class _Director:
                 )
 
     def _node_states(self) -> tuple[Mapping[str, Any], ...]:
-        names = ("up", "leads", "epoch", "end", "hw", "role", "term", "last_index", "commit_index")
+        names = ("up", "leads", "epoch", "end", "hw", "role", "term", "last_index", "commit_index", "snapshot_index")
         state = self.state
         return tuple(
             {"name": str(node), "is_controller": node is state.controller, "in_isr": node in state.isr, "in_elr": node in state.elr}

@@ -103,7 +103,8 @@ class Terminal:
 
     def _raft_facts(self, node: Mapping[str, Any]) -> list[str]:
         role = self._word(f"role-{node['role']}" if f"role-{node['role']}" in catalogue("terminal") else "follower")
-        return [self._word("raft", term=node["term"], last_index=node["last_index"], commit_index=node["commit_index"]), role]
+        log = self._word("raft", term=node["term"], last_index=node["last_index"], commit_index=node["commit_index"])
+        return [log, self._word("snapshot", index=node["snapshot_index"]), role] if node["snapshot_index"] else [log, role]
 
     def _replica_facts(self, node: Mapping[str, Any]) -> list[str]:
         if node["end"] < 0:

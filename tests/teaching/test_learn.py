@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
@@ -55,6 +56,12 @@ def test_lesson_is_found_by_its_number_and_runs_without_a_terminal() -> None:
     assert code == 0
     assert "n2: leader epoch 1, log end offset 4, high watermark 4; partition leader; in the ISR" in text
     assert "In the code: " in text
+
+
+def test_terminal_shows_the_snapshots_of_the_nodes() -> None:
+    code, text = run_learn("snapshots")
+    assert code == 0
+    assert re.search(r"n2: term \d+, last index (\d+), commitIndex \1; snapshot up to index \1; follower", text)
 
 
 def test_example_of_the_guide_runs_from_a_lecturers_folder(tmp_path: Path) -> None:

@@ -124,4 +124,4 @@ def test_term_is_introduced_once(term: str) -> None:
 
 def test_numbers_keep_their_lessons() -> None:
     assert [find_lesson(LESSONS, str(number)).name for number in range(1, 13)] == NUMBERED.split()
-    assert len(LESSONS) == 16
+    assert len(LESSONS) == 17

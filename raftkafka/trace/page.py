@@ -44,21 +44,25 @@ def live_page(title: str) -> str:
     return hosted_page(title, scripts=("stream.js", "live.js"))
 
 
-def hosted_page(title: str, *, scripts: Sequence[str], styles: Sequence[str] = (), first: Sequence[str] = ()) -> str:
+def hosted_page(title: str, *, scripts: Sequence[str], styles: Sequence[str] = (), top: str = "", first: Sequence[str] = ()) -> str:
     """Returns a page that loads the viewer's files (`viewer_file`) by relative URL.
 
-    `scripts` run after the viewer's scripts and must open the trace. The scripts in `first` run before anything else is loaded.
+    `scripts` run after the viewer's scripts and must open the trace. `top` is trusted markup for the start of the body. The scripts in
+    `first` run directly after it, before all others, and may include scripts of the viewer.
     """
-    program = "\n".join(f'<script src="{name}"></script>' for name in (*SCRIPTS, *scripts))
+    program = _script_elements([name for name in (*SCRIPTS, *scripts) if name not in first])
     sheets = "\n".join(f'<link rel="stylesheet" href="{name}">' for name in ("page.css", *styles))
-    begins = "".join(f'<script src="{name}"></script>\n' for name in first)
-    return _page(title, style=f'{begins}<link rel="icon" href="data:,">\n{sheets}', program=program)
+    return _page(title, style=f'<link rel="icon" href="data:,">\n{sheets}', program=program, top=top + _script_elements(first))
 
 
-def _page(title: str, *, style: str, program: str) -> str:
+def _script_elements(names: Sequence[str]) -> str:
+    return "".join(f'<script src="{name}"></script>\n' for name in names)
+
+
+def _page(title: str, *, style: str, program: str, top: str = "") -> str:
     # A title must not be able to spell `DATA`, which would put the data outside its script element.
-    parts = {"title": html.escape(title).replace("{", "&#123;"), "style": style, "program": program}
-    return re.sub(r"\{\{(title|style|program)\}\}", lambda found: parts[found[1]], viewer_file("page.html"))
+    parts = {"title": html.escape(title).replace("{", "&#123;"), "style": style, "program": program, "top": top}
+    return re.sub(r"\{\{(title|style|program|top)\}\}", lambda found: parts[found[1]], viewer_file("page.html"))
 
 
 def _script_json(value: object) -> str:

@@ -6,6 +6,7 @@ Read the modules in this order:
     forced_timeouts.py  explains what became of an election timeout that a student has forced
     lab_tab.py   grades a lab and streams its progress to the page
     build.py     downloads the dependencies and assembles the site
+    index_page.py  writes the main page: the first screen (pages/front.js), the lessons and the sandbox (pages/site.js)
     lab_page.py  writes the page for labs, whose main script is pages/editor.js
     codemirror_bundle.py  bundles that page's editor from the packages that codemirror/ pins
     programs.py  runs npm, Node.js and pip for the build

@@ -21,11 +21,12 @@ from raftkafka.base import texts
 from raftkafka.base.data_files import CONFIGS
 from raftkafka.teaching.lessons import Lesson
 from raftkafka.teaching.site.codemirror_bundle import codemirror_bundle
+from raftkafka.teaching.site.index_page import write_index_page
 from raftkafka.teaching.site.lab_page import lecturer_files, write_lab_page
 from raftkafka.teaching.site.programs import BuildError as BuildError
 from raftkafka.teaching.site.programs import require_node, run_program
 from raftkafka.teaching.site.texts import page_data, source_pages
-from raftkafka.trace.page import SCRIPTS, hosted_page, viewer_file
+from raftkafka.trace.page import SCRIPTS, viewer_file
 
 PYODIDE, HASH_WASM = "pyodide@314.0.8", "hash-wasm@4.13.0"
 PYTHON, PLATFORM = "3.14", "pyemscripten_2026_0_wasm32"
@@ -46,8 +47,7 @@ NOT_IN_THE_BROWSER = (
 """The parts of the package that the site leaves out. A browser cannot start processes, and no page runs a search of one component."""
 HISTORY = ("__init__.py", "history.py", "checker")
 """The parts of `jepsen_like` that check the history of a run."""
-OWN_SCRIPTS = ("lesson.js", "settings.js", "lab.js", "site.js")
-OWN_PAGES = (*OWN_SCRIPTS, "start.js", "worker.js", "unpack.js", "site.css")
+WORKER_SCRIPTS = ("start.js", "worker.js", "unpack.js")
 LICENSES = """In addition to raftkafka (Apache License 2.0), this directory contains:
 
 Pyodide, Mozilla Public License 2.0, https://github.com/pyodide/pyodide
@@ -59,7 +59,6 @@ msgpack, Apache License 2.0, https://github.com/msgpack/msgpack-python
 xxhash, BSD 2-Clause License, https://github.com/ifduyue/python-xxhash
 CodeMirror and its dependencies, MIT License (see codemirror-licenses.txt), https://codemirror.net
 """
-TITLE = "raftkafka: a Kafka-compatible cluster in your browser"
 
 
 def build(
@@ -93,14 +92,11 @@ def build(
     )
     for name in (*SCRIPTS, "page.css"):
         (fresh / name).write_text(viewer_file(name), encoding="utf-8")
-    for name in OWN_PAGES:
+    for name in WORKER_SCRIPTS:
         shutil.copy(str(resources.files(__package__) / "pages" / name), fresh / name)
     if manual is not None:
         shutil.copytree(manual, fresh / "manual")
-        data["manual"] = "manual/index.html"
-    (fresh / "data.js").write_text(f'"use strict";\nconst SITE = {json.dumps(data, ensure_ascii=False)};\n', encoding="utf-8")
-    page = hosted_page(TITLE, scripts=("data.js", *OWN_SCRIPTS), styles=("site.css",), first=("start.js",))
-    (fresh / "index.html").write_text(page, encoding="utf-8")
+    write_index_page(fresh, data, manual="manual/index.html" if manual is not None else None)
     (fresh / "source").mkdir()
     for name, text in sources.items():
         (fresh / name).write_text(text, encoding="utf-8")

@@ -50,7 +50,7 @@ function patchChildren(parent, children) {
   wanted.forEach((child, index) => {
     let current = parent.childNodes[index];
     if (current?.nodeName.toLowerCase() !== (child.name ?? "#text")) {
-      const namespace = child.name === "svg" ? element("arrows").namespaceURI : parent.namespaceURI;
+      const namespace = child.name === "svg" ? document.querySelector("svg").namespaceURI : parent.namespaceURI;
       const made = child.name ? document.createElementNS(namespace, child.name) : document.createTextNode("");
       if (current) current.replaceWith(made);
       else parent.append(made);

@@ -75,6 +75,7 @@ const KEYS = {
 function listenToControls() {
   document.addEventListener("keydown", (event) => {
     const { tagName, type } = event.target;
+    if (!element("bar").getClientRects().length) return; // The page shows something else, and needs the keys for scrolling.
     if (tagName === "TEXTAREA" || tagName === "SELECT" || (tagName === "INPUT" && type !== "range" && type !== "checkbox")) return;
     if (event.key === " " && type === "checkbox") return;
     if ((event.key === " " || event.key === "Enter") && /^(BUTTON|A|SUMMARY)$/.test(tagName)) return;

@@ -15,26 +15,6 @@ function showNotice(text) {
   element("notice-text").textContent = text;
 }
 
-// Storage. It may be full or forbidden, and then even `window.localStorage` throws.
-
-function readStored(storage, key) {
-  try {
-    return window[storage].getItem(key);
-  } catch {
-    return null;
-  }
-}
-
-/** Stores a value, and returns whether that succeeded. */
-function writeStored(storage, key, value) {
-  try {
-    window[storage].setItem(key, value);
-    return true;
-  } catch {
-    return false;
-  }
-}
-
 /** Returns the key of a lab's code. Every release has stored the plain text under this key. */
 function draftKey(lab) {
   return `raftkafka.lab.${lab.name}`;

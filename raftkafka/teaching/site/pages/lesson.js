@@ -7,29 +7,16 @@ function findLesson(name) {
   return SITE.lessons.find((each) => each.name === name) || SITE.lessons.findLast((each) => each.number === Number(name));
 }
 
-function lessonLink(lesson, text, className) {
-  const link = textElement("a", text, className);
-  const requested = /[#&](lang=\w\w)/.exec(window.location.hash);
-  link.href = `#lesson=${encodeURIComponent(lesson.name)}${requested ? `&${requested[1]}` : ""}`;
-  return link;
-}
-
-/** Builds the list of lessons, grouped by unit. */
+/** Builds the list of lessons for the panel. */
 function buildLessons() {
   const box = document.createElement("details");
   box.id = "lessons";
   const unknown = textElement("p", "");
   unknown.id = "lesson-unknown";
-  box.append(textElement("summary", t("lesson.all")), unknown);
-  SITE.lessons.forEach((lesson, index) => {
-    const unit = lesson.unit[language];
-    if (unit !== SITE.lessons[index - 1]?.unit[language]) box.append(textElement("h3", unit), document.createElement("ul"));
-    const line = document.createElement("li");
-    line.append(lessonLink(lesson, lesson.title[language]));
-    box.lastChild.append(line);
-  });
-  box.append(document.createElement("h3"));
-  box.lastChild.append(Object.assign(textElement("a", t("lesson.labs")), { href: `labs.html?lang=${language}` }));
+  const list = document.createElement("div");
+  const showList = () => patchChildren(list, [lessonList(), tag("p", {}, tag("a", { href: labsAddress() }, t("lesson.labs")))]);
+  followProgress(showList);
+  box.append(textElement("summary", t("lesson.all")), unknown, list);
   return box;
 }
 
@@ -58,12 +45,18 @@ function openLesson(lesson, part, progress = { step: 0, choices: [] }) {
   site.lesson = { lesson, part, ...resumed(lesson.parts[part].steps, progress), furthest: 0, isReady: false };
   document.body.classList.add("teaching", "loading");
   element("lessons").open = false;
-  element("title").textContent = lesson.title[language];
+  document.title = element("title").textContent = lesson.title[language];
   viewer.setLimit(0);
   viewer.setSteps(null);
   viewer.show({ caption: "" });
   showLessonText();
+  focusLessonText();
   simulate(lesson.parts[part].run);
+}
+
+/** Moves the focus past the viewer's controls, so that one press of Tab reaches the prediction or the next step. */
+function focusLessonText() {
+  element("lesson-text").focus({ preventScroll: true });
 }
 
 function closeLesson() {
@@ -93,6 +86,12 @@ function awaitedPrediction() {
   return [step, step + 1].find((index) => currentSteps()[index]?.prediction && !choices.has(index)) ?? -1;
 }
 
+/** Returns whether the student has reached the end of the last run, where the lesson answers its question. */
+function isAtAnswer() {
+  const { lesson, part, step } = site.lesson;
+  return part === lesson.parts.length - 1 && step === currentSteps().length - 1 && awaitedPrediction() < 0;
+}
+
 function showStep(index) {
   const shown = site.lesson;
   const steps = currentSteps();
@@ -107,6 +106,7 @@ function showStep(index) {
     viewer.setLimit(shown.furthest === steps.length - 1 ? null : steps[shown.furthest].at_us);
     viewer.show({ ...focus, at, caption: caption[language], animate: isNext });
   }
+  if (isAtAnswer()) markFinished(shown.lesson);
   viewer.setSteps({ label: `${index + 1} / ${steps.length}`, previous: index ? () => showStep(index - 1) : null, next: advance });
   showLessonText();
 }
@@ -151,10 +151,14 @@ function showLessonText() {
   const intro = paragraphs(lesson.parts[part].text, step ? "read" : "");
   const code = textElement("p", lesson.code.length ? `${t("lesson.code")} ` : "", "code");
   code.append(...lesson.code.flatMap(({ name, href }) => [Object.assign(textElement("a", name), { href, target: "_blank" }), " "]));
+  const text = Object.assign(document.createElement("div"), { id: "lesson-text", tabIndex: -1 });
+  text.append(...intro, ...(isReady ? stepElements() : []));
+  const wasReading = document.activeElement === element("lesson-text");
   const hadFocus = element("lesson").contains(document.activeElement);
   element("lesson").hidden = false;
-  element("lesson").replaceChildren(...paragraphs(lesson.ask, "ask"), runs, ...intro, ...(isReady ? stepElements() : []), code);
-  if (hadFocus) element("lesson").querySelector(".predict button, .primary")?.focus({ preventScroll: true });
+  element("lesson").replaceChildren(...paragraphs(lesson.ask, "ask"), runs, text, code);
+  if (wasReading) focusLessonText();
+  else if (hadFocus) element("lesson").querySelector(".predict button, .primary")?.focus({ preventScroll: true });
 }
 
 /** Returns the explanation of the current step, followed by what comes next: a prediction, a step, a run or a lesson. */
@@ -175,8 +179,14 @@ function stepElements() {
   }
   const answer = paragraphs(lesson.answer, "answer");
   answer[0]?.prepend(textElement("b", `${t("lesson.answer")} `));
-  const next = SITE.lessons[SITE.lessons.indexOf(lesson) + 1];
-  return [...made, ...answer, ...(next ? [lessonLink(next, `${t("lesson.nextLesson", { title: next.title[language] })} →`, "primary")] : [])];
+  return [...made, ...answer, onwardLink(lesson)];
+}
+
+/** Returns a link to the next lesson. After the last one, it leads to a lesson that the student has left out, or else to the labs. */
+function onwardLink(lesson) {
+  const next = SITE.lessons[SITE.lessons.indexOf(lesson) + 1] ?? firstUnfinished();
+  const text = next ? t("lesson.nextLesson", { title: next.title[language] }) : t("lesson.labs");
+  return Object.assign(textElement("a", `${text} →`, "primary"), { href: next ? lessonStartAddress(next) : labsAddress() });
 }
 
 function predictionBox(index) {

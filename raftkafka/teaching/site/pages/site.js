@@ -1,6 +1,7 @@
 "use strict";
 // Simulates a run in a web worker, shows its trace as it grows, and runs it again when the user changes it. The URL describes the run:
 //   #seed=7&break=RULE,RULE&plan=1200 ms +300 kill n2;...&set=workload.partitions:1&profile=NAME&at=3.5     or   #lesson=vote&run=2
+// An empty address shows the first screen (`front.js`), and any other, such as #sandbox, shows the default run.
 
 const QUIET_US = 2_000_000;
 
@@ -122,7 +123,9 @@ function fail(text) {
 }
 
 function onMessage(message) {
-  if (message.kind === "refused") {
+  if (isAtFront()) { // The learner has left this run, but the worker stays useful for the next one.
+    site.isComputing = message.kind === "begin" || message.kind === "more";
+  } else if (message.kind === "refused") {
     fail(message.text);
   } else if (message.kind === "begin") {
     site.trace = new GrowingTrace(message, KINDS);
@@ -194,6 +197,12 @@ function commandOf(run) {
 }
 
 function openAddress() {
+  if (isAtFront()) {
+    closeLesson();
+    play(false);
+    return;
+  }
+  element("home").href = placeAddress("");
   const { lesson: name, part, progress, run } = readAddress();
   const lesson = name && findLesson(name);
   element("lesson-unknown").textContent = name && !lesson ? t("lesson.unknown", { name }) : "";
@@ -201,7 +210,8 @@ function openAddress() {
     openLesson(lesson, lesson.parts[part] ? part : 0, progress);
   } else {
     closeLesson();
-    element("lessons").open = Boolean(name) || /^#?(lang=\w\w)?$/.test(window.location.hash);
+    element("lessons").open = Boolean(name);
+    document.title = element("title").textContent = t("lab.title");
     simulate(run);
   }
 }
@@ -209,10 +219,9 @@ function openAddress() {
 /** Returns a link to the same place in the other language. Its address is completed when it is used, because the cursor keeps moving. */
 function languageLink() {
   const link = textElement("a", t("editor.otherLanguage"));
-  const other = LANGUAGES.find((each) => each !== language);
+  const other = otherLanguage();
   const update = () => {
-    const isUnchanged = /^#?(lang=\w\w)?$/.test(window.location.hash) && !site.lesson;
-    const place = site.lesson ? lessonAddress() : isUnchanged || !site.run ? "" : addressOf(site.run, state.cursor);
+    const place = site.lesson ? lessonAddress() : site.run ? addressOf(site.run, state.cursor) : window.location.hash;
     link.href = `?lang=${other}${place}`;
   };
   for (const each of ["pointerdown", "focus", "click"]) link.addEventListener(each, update);
@@ -221,10 +230,10 @@ function languageLink() {
 }
 
 writeTexts(); // The trace arrives later.
-element("title").textContent = document.title;
+document.querySelector("header").prepend(Object.assign(textElement("a", "raftkafka"), { id: "home" }));
 for (const each of ["pointerdown", "keydown"]) document.addEventListener(each, () => (site.isUntouched = false), { capture: true });
 window.addEventListener("hashchange", openAddress);
 document.querySelector("header").append(languageLink());
-if (SITE.manual) document.querySelector("header").append(Object.assign(textElement("a", t("site.manual")), { href: SITE.manual }));
+if (MANUAL) document.querySelector("header").append(Object.assign(textElement("a", t("site.manual")), { href: MANUAL }));
 buildLab();
 openAddress();

@@ -1,0 +1,37 @@
+"""Writes the site's main page, `index.html`, which holds the first screen, the lessons and the sandbox."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from raftkafka.trace.page import CATALOGUE_SCRIPT, hosted_page
+
+PAGES = Path(__file__).with_name("pages")
+TITLE = "raftkafka: a Kafka-compatible cluster in your browser"
+FRONT_SCRIPTS = ("storage.js", "progress.js", "front_sketch.js", "front.js")
+EARLY_SCRIPTS = (CATALOGUE_SCRIPT, "format.js", "texts.js", "dom.js", "course.js", *FRONT_SCRIPTS)
+"""All that the first screen needs. It appears while the other scripts, the played lessons and Python are still loading."""
+RUN_SCRIPTS = ("lesson.js", "settings.js", "lab.js", "site.js")
+STYLES = ("site.css", "front.css")
+
+
+def write_index_page(site: Path, data: Mapping[str, Any], *, manual: str | None) -> None:
+    """Writes the page with its own scripts and style sheets. `data` comes from `page_data`, and `manual` is the manual's address."""
+    for name in (*FRONT_SCRIPTS, *RUN_SCRIPTS, *STYLES):
+        shutil.copy(PAGES / name, site / name)
+    course = [{field: lesson[field] for field in ("name", "title", "unit")} for lesson in data["lessons"]]
+    _write_constants(site / "course.js", COURSE=course, MANUAL=manual)
+    _write_constants(site / "data.js", SITE=data)
+    front = (PAGES / "front.html").read_text(encoding="utf-8")
+    # Python's download starts after the first screen has appeared, so that the two do not compete for a slow connection.
+    page = hosted_page(TITLE, scripts=("data.js", *RUN_SCRIPTS), styles=STYLES, top=front, first=(*EARLY_SCRIPTS, "start.js"))
+    (site / "index.html").write_text(page, encoding="utf-8")
+
+
+def _write_constants(script: Path, **constants: object) -> None:
+    lines = [f"const {name} = {json.dumps(value, ensure_ascii=False)};\n" for name, value in constants.items()]
+    script.write_text('"use strict";\n' + "".join(lines), encoding="utf-8")

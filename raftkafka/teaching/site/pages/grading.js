@@ -12,7 +12,7 @@ const grading = {
   maxSilentS: 60,
 };
 
-/** Grades the selected stage, or all of the lab. */
+/** Grades the selected stage, or all of the lab except its optional stages. */
 function startCheck() {
   const stage = Number(element("stage").value);
   startGrading({ stages: stage ? [stage] : [] });

@@ -17,6 +17,7 @@ from raftkafka.simulation.trace_recorder import RunRecorder, page_of
 from raftkafka.simulation.world import World
 from raftkafka.trace.focus import Focus
 from tests.trace.browser import LAPTOP, PHONE, expect, opened
+from tests.trace.contrast import faint_texts
 
 pytestmark = [pytest.mark.slow, pytest.mark.browser]
 
@@ -176,6 +177,27 @@ def test_picture_is_on_the_first_screen(page: Any, size: dict[str, int], view: s
     logs, controls = page.locator("#logs").bounding_box(), page.locator("nav").bounding_box()
     assert logs["y"] + logs["height"] <= controls["y"] < size["height"]
     assert page.evaluate("document.documentElement.scrollWidth") <= size["width"]
+
+
+def test_text_has_enough_contrast_in_both_themes(page: Any) -> None:
+    """The theme changes while the page is open. At this moment all nodes are down, and their cards and logs look faded."""
+    for view in ("logs", "raft"):
+        show_event(page, "^is killed", view=view, shift_us=1_000)
+        expect(page.locator(".card.inactive")).to_have_count(3)
+        for scheme in ("dark", "light"):
+            page.emulate_media(color_scheme=scheme)
+            page.wait_for_function("scheme => tone === scheme", arg=scheme)
+            assert faint_texts(page) == []
+
+
+def test_single_character_shortcuts_can_be_turned_off(page: Any) -> None:
+    page.keyboard.press("?")
+    page.get_by_label("Use the shortcuts that are a single character").uncheck()
+    page.keyboard.press("Escape")
+    page.keyboard.press(".")
+    assert page.evaluate("state.cursor") == 500_000
+    page.keyboard.press("Home")
+    assert page.evaluate("state.cursor") == 0
 
 
 def test_timeline_centres_even_the_last_moment(page: Any) -> None:

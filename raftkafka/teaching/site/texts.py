@@ -24,8 +24,9 @@ from raftkafka.trace.buffer import in_all_languages
 SOURCE_PAGE = """<!doctype html>
 <html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1"><link rel="icon" href="data:,">
 <title>{title}</title>
-<style>:root {{ color-scheme: light dark; }} h1 {{ font: 600 15px system-ui; }} pre {{ font-size: 13px; line-height: 1.45; }}
-mark {{ display: block; width: max-content; min-width: 100%; color: inherit; background: #e6b93f33; scroll-margin-top: 15vh; }}</style>
+<style>:root {{ color-scheme: light dark; background: Canvas; overflow-wrap: anywhere; }} h1 {{ font: 600 15px system-ui; }}
+pre {{ font-size: 13px; line-height: 1.45; white-space: pre-wrap; }}
+mark {{ display: block; color: inherit; background: #e6b93f33; scroll-margin-top: 15vh; }}</style>
 <h1>{title}</h1>
 <pre>{before}<mark id="function">{function}</mark>{after}</pre>
 </html>

@@ -65,7 +65,7 @@ function eventLine(event, index, next) {
   for (const [name, text] of [["span", clockText(event.at, 4)], ["b", event.who], ["span", `${where}${eventText(event)}`]]) {
     const cell = document.createElement(name);
     cell.textContent = text;
-    if (name === "b") cell.style.color = nodeColour(event.who);
+    if (name === "b") cell.style.color = nodeTextColour(event.who);
     line.append(cell);
   }
   const why = document.createElement("button");

@@ -79,6 +79,7 @@ function listenToControls() {
     if (tagName === "TEXTAREA" || tagName === "SELECT" || (tagName === "INPUT" && type !== "range" && type !== "checkbox")) return;
     if (event.key === " " && type === "checkbox") return;
     if ((event.key === " " || event.key === "Enter") && /^(BUTTON|A|SUMMARY)$/.test(tagName)) return;
+    if (event.key.length === 1 && !element("character-keys").checked) return; // Speech input can type such keys by accident.
     const act = KEYS[event.key];
     if (!act || event.ctrlKey || event.metaKey) return;
     event.preventDefault();

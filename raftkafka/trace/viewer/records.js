@@ -158,7 +158,7 @@ function logRow(scene, broker, layout) {
 /** Returns the high watermark's line and label. The label is on the left, over the committed records. */
 function watermarkMarker({ highWatermark }, { columns, width, left }, text) {
   const x = boundaryX(columns, width, highWatermark);
-  return x !== null && [watermarkLine(x, -13), tag("text", { class: "marker strong end", x: Math.max(x - 4, text.length * 6 - left), y: -8 }, text)];
+  return x !== null && [watermarkLine(x, -13), tag("text", { class: "marker strong end", x: Math.max(x - 4, text.length * 7 - left), y: -8 }, text)];
 }
 
 function partitionMarkers({ replica }, layout) {

@@ -98,7 +98,7 @@ function drawStepPanel() {
   ] : []);
   const isDown = (node) => step?.node !== node && model.outageAt(node, state.cursor)?.[2] === "down";
   const columnClass = (node) => classes(node === step?.node && "stepping", isDown(node) && "down");
-  const heading = (node) => tag("th", { class: columnClass(node), style: `color: ${nodeColour(node)}`, scope: "col" },
+  const heading = (node) => tag("th", { class: columnClass(node), style: `color: ${nodeTextColour(node)}`, scope: "col" },
     node, isDown(node) && badge("problem", t("state.down")));
   const shownRows = [...tableRows].filter(([, keys]) => step && (step.hasAttributes || keys[0].isOnDisk));
   patchChildren(element("attributes"), [
@@ -127,7 +127,7 @@ function formerValue({ before, after }) {
 
 /** Returns the node of a step and what started the step, without the message's text. */
 function stepHeading(step) {
-  const host = (name) => tag("b", { style: `color: ${nodeColour(name)}` }, name);
+  const host = (name) => tag("b", { style: `color: ${nodeTextColour(name)}` }, name);
   if (step.message) return [host(step.message.from), " → ", host(step.node)];
   return [host(step.node), " ", step.timer === undefined ? t("steps.starts") : t("steps.timer", { name: step.timer })];
 }

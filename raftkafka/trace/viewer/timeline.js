@@ -178,7 +178,7 @@ class Timeline {
         const rows = labels.get(machine);
         const row = rows.findIndex((until) => until < left);
         rows[row < 0 ? rows.length : row] = left + wide + 6;
-        context.fillStyle = colours.red;
+        context.fillStyle = colours.ink; // Red would lack contrast on the red band.
         context.textAlign = "left";
         context.fillText(kind, left, y - NODE_ROW / 2 + 10 + 11 * (row < 0 ? rows.length - 1 : row));
       }
@@ -234,7 +234,6 @@ class Timeline {
         const right = Math.min(this.width, this.x(each.to));
         if (right < GUTTER || left > this.width) continue;
         context.fillStyle = nodeColour(each.who);
-        context.globalAlpha = 0.8;
         if (fresh > left) context.fillRect(left, y + 2, Math.max(1, fresh - left), STRIP - 4);
         context.globalAlpha = 0.5;
         if (right > fresh) context.fillRect(Math.max(left, fresh), y + STRIP - 5, right - Math.max(left, fresh), 3);
@@ -306,7 +305,7 @@ class Timeline {
       const at = [Math.min(this.width - width - 2, x + (x2 - x) * 0.3 + 5), y + (y2 - y) * 0.3];
       if (taken.some(([left, top, right]) => at[0] < right && at[0] + width > left && Math.abs(at[1] - top) < 11)) continue;
       taken.push([at[0], at[1], at[0] + width]);
-      context.fillStyle = withAlpha(colours.panel, 0.8);
+      context.fillStyle = withAlpha(colours.panel, 0.95);
       context.fillRect(at[0] - 2, at[1] - 6, width + 4, 12);
       context.fillStyle = kindColour(kind);
       context.fillText(text, at[0], at[1]);

@@ -291,7 +291,7 @@ function showWhy(event) {
     time.textContent = seconds(at, 3);
     const name = document.createElement("b");
     name.textContent = who;
-    name.style.color = nodeColour(who);
+    name.style.color = nodeTextColour(who);
     button.append(time, name, text);
     button.className = step.message ? "message" : step.event?.what || "machine";
     button.addEventListener("click", () => goTo(at));

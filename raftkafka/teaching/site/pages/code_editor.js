@@ -122,7 +122,7 @@ class CodeEditor {
       CodeMirror.keymap.of([CodeMirror.indentWithTab, ...CodeMirror.searchKeymap, ...CodeMirror.historyKeymap, ...CodeMirror.foldKeymap, ...CodeMirror.defaultKeymap]),
       failingLine,
       EditorState.phrases.of(editorPhrases()),
-      EditorView.contentAttributes.of({ id: "source", "aria-label": t("editor.source"), "aria-describedby": "editor-hint" }),
+      EditorView.contentAttributes.of({ id: "source", tabindex: "0", "aria-label": t("editor.source"), "aria-describedby": "editor-hint" }),
       EditorView.updateListener.of((update) => {
         if (!update.docChanged) return;
         this.#changesSinceCheck = this.#changesSinceCheck.compose(update.changes);

@@ -10,6 +10,7 @@ let shownTrace = null;
 /** Shows a status. `details` are texts and elements that follow its bold beginning. */
 function showStatus(text, className = "", ...details) {
   element("status").className = className;
+  element("status-bar").tabIndex = text ? 0 : -1; // A long status scrolls, also with the keyboard.
   element("status").replaceChildren(...(text ? [textElement("b", text), ...details.flatMap((detail) => [" ", detail])] : []));
 }
 

@@ -1,4 +1,4 @@
-"""Browser tests of the built site: run digests, fault injection by click, links that disable a safety rule, lessons and labs."""
+"""Browser tests of the built site: the first screen, run digests, fault injection by click, links that disable a rule, lessons and labs."""
 
 from __future__ import annotations
 
@@ -25,6 +25,7 @@ from raftkafka.teaching.site.build import build
 from tests.labs.projects.bugs import BUGS, SOLUTIONS
 from tests.simulation.counterexample import read
 from tests.trace.browser import PHONE, expect, opened
+from tests.trace.contrast import faint_texts
 
 pytestmark = [
     pytest.mark.slow,
@@ -190,6 +191,73 @@ def test_student_drops_a_raft_message_and_forces_a_timeout(site: str) -> None:
         page.wait_for_function(is_done, timeout=SIMULATION_TIMEOUT_MS)
         assert page.evaluate("model.events.filter((event) => event.text.startsWith('times out')).map((event) => event.who)") == [name]
         expect(page.locator("#caption")).to_contain_text(f"rejected the pre-vote of {name}")
+
+
+# The first screen
+
+SMALL_PHONE = {"width": 360, "height": 640}
+FORBID_STORAGE = "Object.defineProperty(window, 'localStorage', { get() { throw new DOMException('denied', 'SecurityError'); } })"
+
+
+def finish_own_lesson(page: Any) -> None:
+    """Plays the shortest lesson with the keyboard alone."""
+    page.evaluate("window.location.hash = '#lesson=mine'")
+    expect(page.locator("#lesson .predict")).to_be_visible(timeout=SIMULATION_TIMEOUT_MS)
+    expect(page.locator(".finished")).to_have_count(0)
+    page.keyboard.press("Tab")
+    expect(page.get_by_role("button", name="right", exact=True)).to_be_focused()
+    page.keyboard.press("Enter")
+    expect(page.get_by_role("link", name="Next lesson: What does acks=all guarantee?")).to_be_focused()
+
+
+def test_first_screen_fits_a_phone_and_needs_neither_the_simulator_nor_the_viewer(site: str) -> None:
+    with opened(site.replace("index.html", "licenses.txt"), size=SMALL_PHONE) as page:
+        page.route(re.compile(r"/(start|model|data)\.js$"), lambda _: None)  # These requests never get a response.
+        for language, start, producer in (("en", "Start the first lesson", "Producer"), ("ko", "첫 레슨 시작하기", "프로듀서")):
+            page.goto(f"{site}?lang={language}", wait_until="commit")
+            expect(page.get_by_role("link", name=start)).to_have_attribute("href", "#lesson=acks")
+            for part in ("#introduction", "#sketch", "#start"):
+                expect(page.locator(part)).to_be_in_viewport(ratio=0.99)
+            expect(page.locator(".sketch-client")).to_contain_text([producer, ""])
+            expect(page.locator(".sketch-broker")).to_have_count(3)
+            assert page.evaluate("document.documentElement.scrollWidth") <= SMALL_PHONE["width"]
+        for scheme in ("light", "dark"):
+            page.emulate_media(color_scheme=scheme)
+            assert faint_texts(page) == []
+
+
+def test_first_screen_remembers_the_finished_lessons_and_offers_the_next(site: str) -> None:
+    with opened(site) as page:
+        finish_own_lesson(page)
+        page.goto(f"{site}?lang=en")
+        page.get_by_text("All lessons (1 of 3 finished)").click()
+        expect(page.locator("#course li:has(.finished)")).to_have_text("<i>Mine</i> ✓ finished")
+        page.evaluate("markFinished({ name: 'acks' })")
+        expect(page.get_by_role("link", name="Start your next lesson")).to_have_attribute("href", "#lesson=vote")
+        page.evaluate("markFinished({ name: 'vote' })")
+        expect(page.get_by_role("link", name="Continue with the labs")).to_have_attribute("href", "labs.html?lang=en")
+
+        page.on("dialog", lambda dialog: dialog.accept())
+        page.get_by_role("button", name="Reset progress").click()
+        page.get_by_role("link", name="Start the first lesson").click()
+        expect(page.locator("#title")).to_have_text("What does acks=all guarantee?")
+        expect(page.locator("#front")).to_be_hidden()
+
+
+def test_progress_lasts_for_the_visit_without_storage_and_the_sandbox_is_one_click_away(site: str) -> None:
+    with opened(site.replace("index.html", "licenses.txt")) as page:
+        page.add_init_script(FORBID_STORAGE)
+        page.goto(site)
+        finish_own_lesson(page)
+        page.get_by_role("link", name="raftkafka").click()
+        expect(page.get_by_text("All lessons (1 of 3 finished)")).to_be_visible()
+        page.keyboard.press("Space")
+        assert not page.evaluate("state.playing"), "the hidden viewer ignores its keys"
+
+        page.get_by_role("link", name="Open the sandbox").click()
+        expect(page.locator("#title")).to_have_text("seed 7", timeout=SIMULATION_TIMEOUT_MS)
+        page.go_back()
+        expect(page.locator("#start")).to_be_visible()
 
 
 # The page for labs

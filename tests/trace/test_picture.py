@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -17,6 +17,7 @@ from raftkafka.simulation.trace_recorder import RunRecorder, page_of
 from raftkafka.simulation.world import World
 from raftkafka.trace.focus import Focus
 from tests.trace.browser import LAPTOP, PHONE, expect, opened
+from tests.trace.contrast import faint_texts
 
 pytestmark = [pytest.mark.slow, pytest.mark.browser]
 
@@ -24,15 +25,15 @@ CAPTION = "<b>Text stays text.</b> This caption is as long as the longer steps o
 PLAN = "600 ms +2200 isolate-leader all 1\n3300 ms +400 kill-all all"
 
 
-def save_run(path: Path, plan: str) -> Path:
-    """Saves the page of a run with acks=1 and the given fault plan."""
+def save_run(path: Path, plan: str, settings: Mapping[str, Any] | None = None) -> Path:
+    """Saves the page of a run with acks=1, the given fault plan, and further settings of its profile."""
     recorders: list[RunRecorder] = []
 
     def watch(world: World) -> RunRecorder:
         recorders.append(RunRecorder(world))
         return recorders[0]
 
-    profile = with_settings(load_profile("lesson"), {"workload.acks_one_share": 1.0})
+    profile = with_settings(load_profile("lesson"), {"workload.acks_one_share": 1.0, **(settings or {})})
     result = run_seed(2, profile=profile, plan=FaultPlan.parse(plan), watch=watch)
     path.write_text(page_of(recorders[0], result, focus=Focus(at_us=500_000, caption=CAPTION, nodes=("n1",))), encoding="utf-8")
     return path
@@ -115,6 +116,23 @@ def test_wiped_records_are_still_labelled_as_erased_after_the_restart(page: Any,
     expect(page.locator(".log[data-node=n2]")).to_contain_text("erased")
 
 
+def test_snapshot_is_drawn_in_place_of_the_discarded_entries(page: Any, saved: Path) -> None:
+    settings = {"properties.metadata.log.max.record.bytes.between.snapshots": "1", "duration_ms": 1_500}
+    page.goto(save_run(saved.with_name("snapshots.html"), "300 ms +700 kill n2", settings).as_uri())
+    installed = page.evaluate("model.events.findLast((event) => event.text.startsWith('installs a snapshot'))")
+    index, term = re.findall(r"\d+", installed["text"])
+    page.evaluate("at => { viewer.show({ view: 'raft', at, messages: ['Snapshot'] }); draw(); }", installed["at"])
+    row = page.locator(f".log[data-node={installed['who']}]")
+    expect(row.locator(".snapshot text")).to_have_text(f"snapshot up to index {index}, term {term}")
+    expect(row.locator(".record")).to_have_count(0)
+    labels = page.evaluate("trafficAt(sceneAt(QUORUM, state.cursor), ['Snapshot']).map(({ label }) => [label.name, label.detail])")
+    assert ["InstallSnapshot", f"up to index {index}"] in labels
+
+    page.set_viewport_size(PHONE)  # The logs no longer fit, so some indexes are left out.
+    page.evaluate("draw()")
+    expect(row.locator(".snapshot text")).to_contain_text(index)
+
+
 def test_only_the_selected_messages_are_shown(page: Any) -> None:
     show_event(page, r"^send records-0 .* ok")
     shown = "() => { draw(); return [...new Set([...document.querySelectorAll('.arrow')].map((each) => each.classList[1]))].sort(); }"
@@ -159,6 +177,27 @@ def test_picture_is_on_the_first_screen(page: Any, size: dict[str, int], view: s
     logs, controls = page.locator("#logs").bounding_box(), page.locator("nav").bounding_box()
     assert logs["y"] + logs["height"] <= controls["y"] < size["height"]
     assert page.evaluate("document.documentElement.scrollWidth") <= size["width"]
+
+
+def test_text_has_enough_contrast_in_both_themes(page: Any) -> None:
+    """The theme changes while the page is open. At this moment all nodes are down, and their cards and logs look faded."""
+    for view in ("logs", "raft"):
+        show_event(page, "^is killed", view=view, shift_us=1_000)
+        expect(page.locator(".card.inactive")).to_have_count(3)
+        for scheme in ("dark", "light"):
+            page.emulate_media(color_scheme=scheme)
+            page.wait_for_function("scheme => tone === scheme", arg=scheme)
+            assert faint_texts(page) == []
+
+
+def test_single_character_shortcuts_can_be_turned_off(page: Any) -> None:
+    page.keyboard.press("?")
+    page.get_by_label("Use the shortcuts that are a single character").uncheck()
+    page.keyboard.press("Escape")
+    page.keyboard.press(".")
+    assert page.evaluate("state.cursor") == 500_000
+    page.keyboard.press("Home")
+    assert page.evaluate("state.cursor") == 0
 
 
 def test_timeline_centres_even_the_last_moment(page: Any) -> None:

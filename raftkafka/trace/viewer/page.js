@@ -75,9 +75,11 @@ const KEYS = {
 function listenToControls() {
   document.addEventListener("keydown", (event) => {
     const { tagName, type } = event.target;
+    if (!element("bar").getClientRects().length) return; // The page shows something else, and needs the keys for scrolling.
     if (tagName === "TEXTAREA" || tagName === "SELECT" || (tagName === "INPUT" && type !== "range" && type !== "checkbox")) return;
     if (event.key === " " && type === "checkbox") return;
     if ((event.key === " " || event.key === "Enter") && /^(BUTTON|A|SUMMARY)$/.test(tagName)) return;
+    if (event.key.length === 1 && !element("character-keys").checked) return; // Speech input can type such keys by accident.
     const act = KEYS[event.key];
     if (!act || event.ctrlKey || event.metaKey) return;
     event.preventDefault();

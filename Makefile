@@ -168,7 +168,7 @@ soak: $(VENV)/.dev ## run many seeds of all profiles and summarize them | COUNT=
 	@$(RUN) sim-many $(SIM_SEED) --profile all --count $(call setting,COUNT,2000) $(call flag,FRESH,--fresh) --keep-going
 	@$(RUN) sim-search --minutes $(call setting,MINUTES,30) --keep-going
 	@SOAK=1 $(PY) -m pytest -o faulthandler_timeout=0 tests/simulation/test_counterexamples.py -k disabled_rule_is_detected
-	@SOAK=1 $(PY) -m pytest -o faulthandler_timeout=0 tests/labs/test_grader.py -k reference
+	@SOAK=1 $(PY) -m pytest -o faulthandler_timeout=0 tests/teaching/labs/test_grader.py -k reference
 
 ##@ Learn
 
@@ -315,7 +315,7 @@ chaos-applications: $(VENV)/.dev ## test chaos runs on applications with known b
 
 .PHONY: test-grader
 test-grader: $(VENV)/.dev ## test the projects' grader on designs, bugs and mutants | PROJECT=raft
-	@$(PY) -m tests.labs.projects.matrix $(call option,PROJECT,--project)
+	@$(PY) -m tests.teaching.labs.projects.matrix $(call option,PROJECT,--project)
 
 .PHONY: chaos-advice
 chaos-advice: $(VENV)/.dev ## try the reports' advice in each library and framework

@@ -10,7 +10,7 @@ import pytest
 
 from raftkafka.teaching.labs.projects.catalog import PROJECTS
 from raftkafka.teaching.site.lab_tab import check_lab
-from tests.labs.projects.bugs import SOLUTIONS
+from tests.teaching.labs.projects.bugs import SOLUTIONS
 
 pytestmark = pytest.mark.slow
 

@@ -22,8 +22,8 @@ from raftkafka.teaching.labs.exports import MAX_FILE_BYTES
 from raftkafka.teaching.labs.grader import check
 from raftkafka.teaching.labs.projects.catalog import PROJECTS
 from raftkafka.teaching.site.build import build
-from tests.labs.projects.bugs import BUGS, SOLUTIONS
 from tests.simulation.counterexample import read
+from tests.teaching.labs.projects.bugs import BUGS, SOLUTIONS
 from tests.trace.browser import PHONE, expect, opened
 from tests.trace.contrast import faint_texts
 

@@ -1,7 +1,7 @@
 """The inputs with which the grader calls each decision function: all the smallest ones, and a fixed sample of wider ones.
 
 Simulated runs rarely reach some situations, such as a quorum of four, a node with the id 0 or a sequence number that wraps around. These
-calls reach them. `tests/labs/test_mutants.py` checks that they expose every small mistake.
+calls reach them. `tests/teaching/labs/test_mutants.py` checks that they expose every small mistake.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The moves of the search in the Kafka project.
 
 A move blocks and opens links, may move the leadership or restart a broker, produces and consumes, and lets the brokers run. The
-probabilities have no meaning of their own: they were tuned so that the search finds the bugs of `tests/labs/projects` in few steps.
+probabilities have no meaning of their own: they were tuned so that the search finds the bugs of `tests/teaching/labs/projects` quickly.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 Most moves let one node win an election or stay the leader, give it commands, and let it reach only some followers. A few such moves make
 logs that differ in every way that the protocol allows. `survey` chooses the nodes, and `late_copies` adds old messages. The probabilities
-have no meaning of their own: they were tuned so that the search finds the bugs of `tests/labs/projects` in few steps.
+have no meaning of their own: they were tuned so that the search finds the bugs of `tests/teaching/labs/projects` quickly.
 """
 
 from __future__ import annotations

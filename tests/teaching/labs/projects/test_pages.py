@@ -10,8 +10,8 @@ import pytest
 from raftkafka.teaching.labs.grader import check
 from raftkafka.teaching.labs.projects.catalog import PROJECTS
 from raftkafka.trace.page import page
-from tests.labs.projects.bugs import BUGS, SOLUTIONS
-from tests.labs.projects.test_causes import played, with_attributes
+from tests.teaching.labs.projects.bugs import BUGS, SOLUTIONS
+from tests.teaching.labs.projects.test_causes import played, with_attributes
 from tests.trace.browser import expect, opened
 
 pytestmark = [pytest.mark.slow, pytest.mark.browser]

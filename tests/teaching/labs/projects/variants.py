@@ -8,10 +8,10 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Literal, NamedTuple
 
-from tests.labs.projects.bugs import BUG_KINDS
-from tests.labs.projects.designs import SNAPSHOT_SOLUTIONS, SOLUTIONS, project_name_of
-from tests.labs.projects.mutants import mutants
-from tests.labs.projects.snapshot_bugs import SNAPSHOT_BUGS
+from tests.teaching.labs.projects.bugs import BUG_KINDS
+from tests.teaching.labs.projects.designs import SNAPSHOT_SOLUTIONS, SOLUTIONS, project_name_of
+from tests.teaching.labs.projects.mutants import mutants
+from tests.teaching.labs.projects.snapshot_bugs import SNAPSHOT_BUGS
 
 SURVIVORS = Path(__file__).with_name("survivors.toml")
 EXPLANATIONS = Path(__file__).with_name("explanations.toml")

@@ -6,7 +6,7 @@ The designs of this stage differ in more than spelling, so a bug applies to thos
 
 from __future__ import annotations
 
-from tests.labs.projects.designs import SNAPSHOT_SOLUTIONS, BugKind, Edit, bug
+from tests.teaching.labs.projects.designs import SNAPSHOT_SOLUTIONS, BugKind, Edit, bug
 
 REFERENCE = "snapshots"
 EVERY_COMMIT = "snapshots_after_every_commit"

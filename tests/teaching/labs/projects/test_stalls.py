@@ -13,9 +13,9 @@ from raftkafka.teaching.labs.projects.checker import Finding
 from raftkafka.teaching.labs.projects.stalls import traffic
 from raftkafka.teaching.labs.projects.trials import Trials
 from raftkafka.teaching.labs.solution import StudentCode
-from tests.labs.projects.designs import project_name_of
-from tests.labs.projects.progress_bugs import PROGRESS_BUGS
 from tests.sweeps import with_sweep
+from tests.teaching.labs.projects.designs import project_name_of
+from tests.teaching.labs.projects.progress_bugs import PROGRESS_BUGS
 
 pytestmark = pytest.mark.slow
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import attrs
 
-from tests.labs.projects.designs import SOLUTIONS, edited
-from tests.labs.projects.kafka_bugs import KAFKA_BUGS
-from tests.labs.projects.raft_bugs import RAFT_BUGS
+from tests.teaching.labs.projects.designs import SOLUTIONS, edited
+from tests.teaching.labs.projects.kafka_bugs import KAFKA_BUGS
+from tests.teaching.labs.projects.raft_bugs import RAFT_BUGS
 
 __all__ = ["BUGS", "BUG_KINDS", "SOLUTIONS", "Bug", "edited"]
 

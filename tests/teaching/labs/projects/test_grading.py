@@ -15,8 +15,8 @@ from raftkafka.teaching.labs.grader import DEFAULT_SEEDS, check
 from raftkafka.teaching.labs.projects.catalog import PROJECTS
 from raftkafka.teaching.labs.projects.project import Project
 from raftkafka.teaching.labs.report import Report
-from tests.labs.projects.bugs import BUGS, SOLUTIONS, edited
 from tests.sweeps import with_sweep
+from tests.teaching.labs.projects.bugs import BUGS, SOLUTIONS, edited
 
 pytestmark = pytest.mark.slow
 

@@ -18,9 +18,9 @@ from raftkafka.teaching.labs.calls import Call
 from raftkafka.teaching.labs.contracts import CONTRACTS, mistake_in
 from raftkafka.teaching.labs.small_inputs import small_calls
 from raftkafka.teaching.labs.solution import Solution, SolutionError
-from tests.labs.large_inputs import allowed_answers, large_calls
-from tests.labs.mutants import mutants
-from tests.labs.solutions import CORRECT, LABS, reference
+from tests.teaching.labs.large_inputs import allowed_answers, large_calls
+from tests.teaching.labs.mutants import mutants
+from tests.teaching.labs.solutions import CORRECT, LABS, reference
 
 pytestmark = [pytest.mark.slow, pytest.mark.essential]
 

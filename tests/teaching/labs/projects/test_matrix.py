@@ -9,12 +9,12 @@ from types import SimpleNamespace
 import pytest
 
 from raftkafka.base.texts import templates_of
-from tests.labs.projects import matrix
-from tests.labs.projects.bugs import BUG_KINDS
-from tests.labs.projects.designs import DESIGNS, SOLUTIONS, bug, project_name_of
-from tests.labs.projects.mutants import mutants
-from tests.labs.projects.snapshot_bugs import SNAPSHOT_BUGS
-from tests.labs.projects.variants import Variant, explanations, harmless_reasons, variants
+from tests.teaching.labs.projects import matrix
+from tests.teaching.labs.projects.bugs import BUG_KINDS
+from tests.teaching.labs.projects.designs import DESIGNS, SOLUTIONS, bug, project_name_of
+from tests.teaching.labs.projects.mutants import mutants
+from tests.teaching.labs.projects.snapshot_bugs import SNAPSHOT_BUGS
+from tests.teaching.labs.projects.variants import Variant, explanations, harmless_reasons, variants
 
 FAILURE = SimpleNamespace(stage=2, case="figure-8", finding=SimpleNamespace(key="commit-of-old-term"))
 NODE = """

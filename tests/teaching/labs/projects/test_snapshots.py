@@ -17,9 +17,9 @@ from raftkafka.teaching.labs.projects.checker import Finding
 from raftkafka.teaching.labs.projects.trials import Trials
 from raftkafka.teaching.labs.report import Report
 from raftkafka.teaching.labs.solution import StudentCode
-from tests.labs.projects.designs import SNAPSHOT_SOLUTIONS, SOLUTIONS, edited
-from tests.labs.projects.snapshot_bugs import EVERY_COMMIT, REFERENCE, SNAPSHOT_BUGS
 from tests.sweeps import with_sweep
+from tests.teaching.labs.projects.designs import SNAPSHOT_SOLUTIONS, SOLUTIONS, edited
+from tests.teaching.labs.projects.snapshot_bugs import EVERY_COMMIT, REFERENCE, SNAPSHOT_BUGS
 
 pytestmark = pytest.mark.slow
 

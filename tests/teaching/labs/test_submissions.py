@@ -18,7 +18,7 @@ from raftkafka.teaching.labs.report import Report
 from raftkafka.teaching.labs.roster import match_roster, read_roster
 from raftkafka.teaching.labs.students import Student
 from raftkafka.teaching.labs.submissions import HandedIn, Submission, find_submissions
-from tests.labs.solutions import CORRECT, LABS
+from tests.teaching.labs.solutions import CORRECT, LABS
 
 VOTE = CORRECT["vote"].encode()
 PLAN = b"student Ann\n1 ms +1 kill n1\n"

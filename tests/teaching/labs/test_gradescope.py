@@ -20,7 +20,7 @@ from raftkafka.operating_system import container_memory_bytes, is_linux
 from raftkafka.teaching.labs.catalog import BUILTIN
 from raftkafka.teaching.labs.isolation import Job, grade_in_processes
 from raftkafka.teaching.labs.limits import default_jobs, default_memory_limit_mb
-from tests.labs.solutions import CORRECT, source
+from tests.teaching.labs.solutions import CORRECT, source
 
 MB = 2**20
 UNLIMITED_V1 = 9223372036854771712

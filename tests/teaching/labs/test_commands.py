@@ -13,15 +13,15 @@ from click.testing import CliRunner, Result
 
 from raftkafka.base.program import program
 from raftkafka.cli.commands import commands
-from tests.labs.projects.bugs import BUGS, SOLUTIONS
-from tests.labs.solutions import CORRECT, LABS, source
-from tests.labs.test_submissions import zipped
 from tests.ports import free_first_port
+from tests.teaching.labs.projects.bugs import BUGS, SOLUTIONS
+from tests.teaching.labs.solutions import CORRECT, LABS, source
+from tests.teaching.labs.test_submissions import zipped
 from tests.teaching.test_fault_plans import solution
 
 pytestmark = pytest.mark.slow
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 
 
 @pytest.fixture(autouse=True)

@@ -14,7 +14,7 @@ from raftkafka.teaching.labs.projects.attributes import Key
 from raftkafka.teaching.labs.projects.catalog import PROJECTS
 from raftkafka.teaching.labs.projects.causes import MAX_CAUSES, causal_chain
 from raftkafka.teaching.labs.report import Report
-from tests.labs.projects.bugs import BUGS, SOLUTIONS
+from tests.teaching.labs.projects.bugs import BUGS, SOLUTIONS
 
 pytestmark = pytest.mark.slow
 

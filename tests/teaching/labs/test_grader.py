@@ -20,7 +20,7 @@ from raftkafka.teaching.labs.grader import DEFAULT_SEEDS, check
 from raftkafka.teaching.labs.small_inputs import small_calls
 from raftkafka.teaching.labs.solution import Solution, SolutionError
 from raftkafka.unsafe_decisions import VARIANTS, decisions_without
-from tests.labs.solutions import CORRECT, LABS, WRONG, reference, source
+from tests.teaching.labs.solutions import CORRECT, LABS, WRONG, reference, source
 
 pytestmark = [pytest.mark.slow, pytest.mark.essential]
 

@@ -10,9 +10,9 @@ import pytest
 
 from raftkafka.teaching.labs.catalog import load_exercises
 from raftkafka.teaching.labs.grader import check
-from tests.labs.projects.bugs import BUGS, SOLUTIONS, edited
-from tests.labs.solutions import CORRECT
-from tests.labs.test_commands import lab
+from tests.teaching.labs.projects.bugs import BUGS, SOLUTIONS, edited
+from tests.teaching.labs.solutions import CORRECT
+from tests.teaching.labs.test_commands import lab
 
 pytestmark = pytest.mark.slow
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.labs.projects.designs import bug
+from tests.teaching.labs.projects.designs import bug
 
 REFERENCE = "kafka_replication"
 BACKOFF = "kafka_with_backoff"

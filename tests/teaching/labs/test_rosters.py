@@ -13,7 +13,7 @@ from raftkafka.teaching.labs.plan_authors import PlanAuthors
 from raftkafka.teaching.labs.roster import match_roster, read_roster
 from raftkafka.teaching.labs.students import Student
 from raftkafka.teaching.labs.submissions import find_submissions
-from tests.labs.solutions import LABS
+from tests.teaching.labs.solutions import LABS
 
 CANVAS = """Student,ID,SIS User ID,SIS Login ID,Section,Lab 1 (4711),Current Score
 ,,,,,Manual Posting,

@@ -11,7 +11,7 @@ import pytest
 from raftkafka.teaching.labs.grader import check
 from raftkafka.teaching.labs.projects.catalog import PROJECTS
 from raftkafka.teaching.labs.report import Report
-from tests.labs.projects.designs import edited
+from tests.teaching.labs.projects.designs import edited
 
 pytestmark = pytest.mark.slow
 

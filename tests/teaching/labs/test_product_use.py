@@ -7,7 +7,7 @@ import pytest
 from raftkafka.base.texts import LANGUAGES
 from raftkafka.teaching.labs.product_use import find_product_use, with_product_use_flagged
 from raftkafka.teaching.labs.report import Report
-from tests.labs.solutions import CORRECT, LABS
+from tests.teaching.labs.solutions import CORRECT, LABS
 
 
 @pytest.mark.parametrize(

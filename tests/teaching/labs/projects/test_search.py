@@ -18,8 +18,8 @@ from raftkafka.teaching.labs.projects.search.budget import Budget
 from raftkafka.teaching.labs.projects.search.schedule import MAX_BURST, MAX_MOVES, MOVE_COUNT, Schedule, parse_schedule
 from raftkafka.teaching.labs.projects.trials import Trials
 from raftkafka.teaching.labs.solution import StudentCode
-from tests.labs.projects.bugs import BUG_KINDS, SOLUTIONS, edited
-from tests.labs.projects.designs import project_name_of
+from tests.teaching.labs.projects.bugs import BUG_KINDS, SOLUTIONS, edited
+from tests.teaching.labs.projects.designs import project_name_of
 
 pytestmark = pytest.mark.slow
 

@@ -13,7 +13,7 @@ from raftkafka.teaching.labs.projects.search import budget
 from raftkafka.teaching.labs.projects.search.budget import Budget
 from raftkafka.teaching.labs.projects.trials import Trials
 from raftkafka.teaching.labs.solution import StudentCode
-from tests.labs.projects.designs import SOLUTIONS, edited
+from tests.teaching.labs.projects.designs import SOLUTIONS, edited
 
 pytestmark = pytest.mark.slow
 

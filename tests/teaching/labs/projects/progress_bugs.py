@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 import attrs
 
-from tests.labs.projects.designs import edited
+from tests.teaching.labs.projects.designs import edited
 
 
 @attrs.frozen

@@ -184,7 +184,7 @@ INDEX_BUGS = [
             "min(request.leader_commit, last_new)": "min(request.leader_commit, last_new, self.last_index())",
         },
         {"success=True, index=self.disk.snapshot_index": "success=True, index=previous + len(request.entries)"},
-        cause="snapshots.partial-success",
+        cause="snapshots.counted-but-not-stored",
     ),
 ]
 

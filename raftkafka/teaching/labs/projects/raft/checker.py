@@ -271,7 +271,7 @@ class RaftChecker(Checker):
     def _check_append_request(self, node: Node, request: Message) -> None:
         previous, entries = request.prev_log_index, list(request.entries)
         log = self._log_in_term(node, request.term)
-        if not _has_previous_entry(log, request):
+        if not has_previous_entry(log, request):
             self._mistake(node, "wrong-previous-entry", index=previous, term=request.prev_log_term)
         elif log[previous : previous + len(entries)] != entries:
             self._mistake(node, "wrong-entries", previous=previous, first=previous + 1, entries=short(entries))
@@ -291,7 +291,7 @@ class RaftChecker(Checker):
         self._unanswered[node.id, target] = max(0, unanswered - 1)
         if request is None or request.type != "AppendEntries" or request.sender != target:
             return
-        is_acceptable = request.term >= self._term_before and _has_previous_entry(self._log_before, request)
+        is_acceptable = request.term >= self._term_before and has_previous_entry(self._log_before, request)
         may_answer_earlier_request = unanswered > (1 if is_acceptable else 0)
         if may_answer_earlier_request:
             return
@@ -313,7 +313,7 @@ class RaftChecker(Checker):
     def _check_previous_entry(self, node: Node) -> None:
         """Checks that the AppendEntries on which a node acts has passed the consistency check."""
         request = node.handling
-        if request is not None and request.type == "AppendEntries" and not _has_previous_entry(self._log_before, request):
+        if request is not None and request.type == "AppendEntries" and not has_previous_entry(self._log_before, request):
             self._mistake(node, "accepted-mismatch", index=request.prev_log_index, term=request.prev_log_term)
 
     def _check_log_change(self, node: Node, before: list[Entry], kept: int) -> None:
@@ -361,7 +361,7 @@ class RaftChecker(Checker):
             leader_log = self._leader_logs[term]  # The node's own log is shorter if it has lost power since it led.
             evidence.leader_heard(node.id, term, leader_log, node.id, evidence.durable_logs[node.id])
             evidence.leader_heard(node.id, term, leader_log, int(message.sender), state.durable_logs)
-        if message.type == "AppendEntries" and message.term >= term and _has_previous_entry(node.log, message):
+        if message.type == "AppendEntries" and message.term >= term and has_previous_entry(node.log, message):
             self._unanswered[node.id, message.sender] += 1
             last_new_index = message.prev_log_index + len(message.entries)
             evidence.follower_heard(node.id, message.term, announced=state.commit_index, verified=last_new_index)
@@ -448,7 +448,7 @@ def _term_at(log: list[Entry], index: int) -> int:
     return log[index - 1][0] if index > 0 else 0
 
 
-def _has_previous_entry(log: list[Entry], request: Message) -> bool:
+def has_previous_entry(log: list[Entry], request: Message) -> bool:
     """Returns whether a log passes the consistency check of an AppendEntries."""
     previous = request.prev_log_index
     return bool(0 <= previous <= len(log) and _term_at(log, previous) == request.prev_log_term)

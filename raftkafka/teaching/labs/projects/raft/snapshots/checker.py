@@ -14,7 +14,7 @@ from raftkafka.base.texts import phrase
 from raftkafka.teaching.labs.projects.checker import Reporter, common_length
 from raftkafka.teaching.labs.projects.interface import Entry, Host, Message, name_of, sender_state_of, short
 from raftkafka.teaching.labs.projects.node import Node
-from raftkafka.teaching.labs.projects.raft.checker import RaftChecker
+from raftkafka.teaching.labs.projects.raft.checker import RaftChecker, has_previous_entry
 from raftkafka.teaching.labs.projects.raft.snapshots.states import KnownStates, last_command_index
 from raftkafka.teaching.labs.solution import UsageError
 
@@ -70,8 +70,12 @@ class SnapshotChecker(RaftChecker):
         self.log_limit = NO_LOG_LIMIT
         self.snapshots_received: Counter[Host] = Counter()
         self._states = KnownStates()
-        self._partial_successes: dict[tuple[int, int], Message] = {}
-        """The last AppendEntries to which a node responded with success without storing its entries, by node and term."""
+        self._offered: dict[int, dict[int, int]] = {}
+        """For each process and term, the highest index in an AppendEntries that has passed the consistency check."""
+
+    def started(self, node: Node, *, lost_power: bool) -> None:
+        super().started(node, lost_power=lost_power)
+        self._offered[node.id] = {}
 
     # The disk
 
@@ -132,7 +136,10 @@ class SnapshotChecker(RaftChecker):
 
     def received(self, node: Node, message: Message) -> None:
         super().received(node, message)
-        if message.type == "InstallSnapshot":
+        if message.type == "AppendEntries" and has_previous_entry(node.log, message):
+            offered = self._offered[node.id]
+            offered[message.term] = max(offered.get(message.term, 0), message.prev_log_index + len(message.entries))
+        elif message.type == "InstallSnapshot":
             self.last_append[node.id] = message
             self.snapshots_received[node.id] += 1
             index = message.last_included_index
@@ -232,8 +239,6 @@ class SnapshotChecker(RaftChecker):
         # A node may respond to a request that starts inside its snapshot by confirming only that snapshot.
         if request.prev_log_index >= start_of(node):
             super()._check_stored_entries(node, request)
-        elif node.log[request.prev_log_index :][: len(request.entries)] != list(request.entries):
-            self._partial_successes[node.id, request.term] = request
 
     def _mistake(self, node: Node, key: str, /, **values: Any) -> None:
         start = start_of(node)
@@ -245,19 +250,21 @@ class SnapshotChecker(RaftChecker):
         super()._mistake(node, key, **values)
 
     def _report_commit_after_snapshot(self, leader: Node, index: int) -> bool:
-        """Reports a commit without a majority if a response about a snapshot has led to it, and returns whether one has."""
+        """Reports a commit without a majority if a follower's snapshot is involved, and returns whether one is."""
         response, term = leader.handling, leader.stored["current_term"]
-        if response is None or not isinstance(response.sender, int) or response.sender in self._evidence.supporters(term, index):
-            return False
-        follower = name_of(response.sender)
-        if response.type == "InstallSnapshotResponse":
-            self.report.mistake(leader.id, "snapshots.wrong-match-index", index=index, follower=follower, response=repr(response))
+        supporters = self._evidence.supporters(term, index)
+        if response is not None and response.type == "InstallSnapshotResponse" and response.sender not in supporters:
+            values = {"index": index, "follower": name_of(response.sender), "response": repr(response)}
+            self._mistake(leader, "snapshots.wrong-match-index", **values)
             return True
-        request = self._partial_successes.get((response.sender, term))
-        if request is None or response.type != "AppendEntriesResponse" or request.prev_log_index + len(request.entries) < index:
-            return False
-        self.report.mistake(leader.id, "snapshots.partial-success", index=index, follower=follower, previous=request.prev_log_index)
-        return True
+        for follower in self.nodes.values():
+            was_offered = start_of(follower) > 0 and self._offered[follower.id].get(term, 0) >= index
+            if was_offered and follower.stored["current_term"] == term and common_length(follower.log, leader.log) < index:
+                self._mistake(
+                    leader, "snapshots.counted-but-not-stored", index=index, follower=name_of(follower.id), start=start_of(follower)
+                )
+                return True
+        return False
 
 
 def start_of(node: Node) -> int:

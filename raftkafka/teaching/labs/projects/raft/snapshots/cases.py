@@ -143,6 +143,31 @@ def vote_with_empty_log(run: ProjectRun) -> None:
     raft.finish()
 
 
+def late_vote_request(run: ProjectRun) -> None:
+    """A pre-vote would stop a stale candidate. So n3 becomes a candidate while it is up to date, and its request arrives much later."""
+    raft = _start(run, log_limit=0)
+    requests: list[tuple[int, Message]] = []
+
+    def delay_requests(target: Host, message: Message) -> Sequence[int]:
+        if (target, message.type) != (2, "RequestVote"):
+            return DROP if 1 in (target, message.sender) else DELIVER
+        requests.append((2, message))
+        return DROP
+
+    raft.rule = delay_requests
+    run.favour(3, without_timers=[1])
+    run.wait_until(lambda: requests, SNAPSHOT_MS)
+    raft.rule = lambda target, message: DROP if 3 in (target, message.sender) else DELIVER
+    run.favour(1)
+    raft.commit([1], 3)
+    raft.await_applied([1, 2])
+    raft.await_compacted([1, 2])
+    raft.rule = lambda target, message: DROP
+    run.wait(700)  # n2 may ignore candidates while it remembers its leader.
+    raft.deliver_again(requests[:1])
+    raft.finish()
+
+
 def follower_compacts_first(run: ProjectRun) -> None:
     """The leader gets no response from n3, and repeats entries that n3 has meanwhile discarded."""
     raft = _start(run)
@@ -428,6 +453,7 @@ SNAPSHOTS = Stage(
         _case("follower-needs-snapshot", follower_needs_snapshot),
         _case("entries-after-snapshot", entries_after_snapshot),
         _case("vote-with-empty-log", vote_with_empty_log),
+        _case("late-vote-request", late_vote_request),
         _case("follower-compacts-first", follower_compacts_first),
         _case("lost-snapshot", lost_snapshot),
         _case("lost-snapshot-responses", lost_snapshot_responses),

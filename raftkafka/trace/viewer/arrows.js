@@ -1,7 +1,7 @@
 "use strict";
 // Draws messages as labelled arrows: between clients and brokers above the cards, and between brokers in lanes below them.
 
-const LANE_HEIGHT = 22;
+const LANE_HEIGHT = 24; // A label can be a button, and WCAG AA requires this distance between small ones.
 const LABEL_HEIGHT = 18;
 
 function laneCount() {

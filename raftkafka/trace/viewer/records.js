@@ -158,7 +158,8 @@ function logRow(scene, broker, layout) {
 /** Returns the high watermark's line and label. The label is on the left, over the committed records. */
 function watermarkMarker({ highWatermark }, { columns, width, left }, text) {
   const x = boundaryX(columns, width, highWatermark);
-  return x !== null && [watermarkLine(x, -13), tag("text", { class: "marker strong end", x: Math.max(x - 4, text.length * 7 - left), y: -8 }, text)];
+  const labelEnd = Math.max(x - 4, text.length * 7 - left); // Near the start of a log, the label is above the line, which is then shorter.
+  return x !== null && [watermarkLine(x, labelEnd > x ? -1 : -13), tag("text", { class: "marker strong end", x: labelEnd, y: -8 }, text)];
 }
 
 function partitionMarkers({ replica }, layout) {

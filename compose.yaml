@@ -16,9 +16,9 @@ x-environment: &environment
   KAFKA_PROCESS_ROLES: broker,controller
   KAFKA_CONTROLLER_QUORUM_VOTERS: 1@kafka-1:9093,2@kafka-2:9093,3@kafka-3:9093
   # A client learns the addresses of the listener that it has connected to, so each place needs its own listener.
-  # CONTAINERS is for clients in containers, including the nodes' own, and HOST is for the published port. INTERNAL connects the brokers.
-  KAFKA_LISTENERS: CONTAINERS://:9092,INTERNAL://:19092,HOST://:29092,CONTROLLER://:9093
-  KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: CONTAINERS:PLAINTEXT,INTERNAL:PLAINTEXT,HOST:PLAINTEXT,CONTROLLER:PLAINTEXT
+  # HOST advertises the container's host name, for clients in any container. PUBLISHED is for the published port, and INTERNAL for brokers.
+  KAFKA_LISTENERS: HOST://:9092,INTERNAL://:19092,PUBLISHED://:29092,CONTROLLER://:9093
+  KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: HOST:PLAINTEXT,INTERNAL:PLAINTEXT,PUBLISHED:PLAINTEXT,CONTROLLER:PLAINTEXT
   KAFKA_INTER_BROKER_LISTENER_NAME: INTERNAL
   KAFKA_CONTROLLER_LISTENER_NAMES: CONTROLLER
   KAFKA_DEFAULT_REPLICATION_FACTOR: "3"
@@ -33,7 +33,7 @@ services:
     environment:
       <<: *environment
       KAFKA_NODE_ID: "1"
-      KAFKA_ADVERTISED_LISTENERS: CONTAINERS://kafka-1:9092,INTERNAL://kafka-1:19092,HOST://127.0.0.1:9092
+      KAFKA_ADVERTISED_LISTENERS: HOST://kafka-1:9092,INTERNAL://kafka-1:19092,PUBLISHED://127.0.0.1:9092
 
   kafka-2:
     <<: *node
@@ -43,7 +43,7 @@ services:
     environment:
       <<: *environment
       KAFKA_NODE_ID: "2"
-      KAFKA_ADVERTISED_LISTENERS: CONTAINERS://kafka-2:9092,INTERNAL://kafka-2:19092,HOST://127.0.0.1:9093
+      KAFKA_ADVERTISED_LISTENERS: HOST://kafka-2:9092,INTERNAL://kafka-2:19092,PUBLISHED://127.0.0.1:9093
 
   kafka-3:
     <<: *node
@@ -53,7 +53,7 @@ services:
     environment:
       <<: *environment
       KAFKA_NODE_ID: "3"
-      KAFKA_ADVERTISED_LISTENERS: CONTAINERS://kafka-3:9092,INTERNAL://kafka-3:19092,HOST://127.0.0.1:9094
+      KAFKA_ADVERTISED_LISTENERS: HOST://kafka-3:9092,INTERNAL://kafka-3:19092,PUBLISHED://127.0.0.1:9094
 
   console:
     build: .

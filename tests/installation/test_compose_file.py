@@ -30,3 +30,10 @@ def test_port_for_containers_advertises_an_address_that_works_in_every_container
     config = load_config(ROOT / "docker" / "cluster-node.properties", environ=SERVICES[name]["environment"])
     (listener,) = (each.name for each in config.listeners if each.port == port)
     assert f"{listener}://{name}:{port}" in config.static["advertised.listeners"].split(",")
+
+
+def test_override_file_can_advertise_another_address_for_port_9092_without_naming_the_published_listener() -> None:
+    override = {"KAFKA_ADVERTISED_LISTENERS": "INTERNAL://kafka-1:19092,HOST://192.0.2.7:9092"}
+    config = load_config(ROOT / "docker" / "cluster-node.properties", environ=SERVICES["kafka-1"]["environment"] | override)
+    assert [each.name for each in config.listeners if each.port == 9092] == ["HOST"]
+    assert [each.host for each in config.advertised_listeners if each.name == "HOST"] == ["192.0.2.7"]

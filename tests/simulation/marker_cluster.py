@@ -72,7 +72,7 @@ class MarkerCluster:
             client, TRANSACTIONAL_ID, [ORDERS.topic], run.clients.recording.transactions, has_own_epoch=False, timeout_ms=120_000
         )
         self.create_orders()
-        while not self.finish(self._group.exists()):
+        while not self.finish(self._group.try_to_find()):
             self.world.run_for(50)
         self.finish(self._producer.init())
         self.elect(STATE, self.coordinator)

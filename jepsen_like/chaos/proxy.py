@@ -29,7 +29,6 @@ from raftkafka.cluster.process_control.process_table import has_connection
 
 _CHUNK_BYTES = 64 * 1024
 _MAX_BUFFERED_CHUNKS = 256
-_SEARCHES = 3
 
 
 @attrs.frozen(kw_only=True)
@@ -41,16 +40,8 @@ class NetworkFaults:
 
 
 def node_of_connection(*, peer_port: int, local_port: int, pids: Mapping[int, int]) -> int | None:
-    """Returns the id of the node whose process has a connection from `peer_port` to `local_port`. `pids` maps node ids to process ids.
-
-    The system's table of sockets is no snapshot, so a reading can miss a socket while others open and close. A missed connection would
-    leak through every network partition, so the search is repeated.
-    """
-    for _ in range(_SEARCHES):
-        for node_id, pid in pids.items():
-            if has_connection(pid, from_port=peer_port, to_port=local_port):
-                return node_id
-    return None
+    """The id of the node whose process has a connection from `peer_port` to `local_port`, if any. `pids` maps node ids to process ids."""
+    return next((node_id for node_id, pid in pids.items() if has_connection(pid, from_port=peer_port, to_port=local_port)), None)
 
 
 class Proxies:

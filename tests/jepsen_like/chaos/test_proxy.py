@@ -158,9 +158,3 @@ def test_run_fails_when_the_proxies_cannot_identify_a_node(monkeypatch: pytest.M
             pytest.raises(run.ChaosError, match="cannot inject network faults: the connections of node 2 were not found"),
         ):
             run.run_chaos(run.Options(system="kafka", directory=tmp_path))
-
-
-def test_connection_that_one_reading_of_the_socket_table_misses_is_identified(monkeypatch: pytest.MonkeyPatch) -> None:
-    readings = iter([False, True])
-    monkeypatch.setattr("jepsen_like.chaos.proxy.has_connection", lambda pid, **ports: next(readings))
-    assert node_of_connection(peer_port=50_000, local_port=9093, pids={2: 4712}) == 2

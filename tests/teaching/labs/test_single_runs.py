@@ -67,6 +67,6 @@ def test_unknown_name_lists_the_names_and_keeps_the_page() -> None:
     assert all(name in result.stderr for name in ("'figure8'", "figure-8", "random-3-1"))
 
 
-@pytest.mark.parametrize("name", ["", "random-4-1", "random-1-0", "random-1-x", "random-1-" + "9" * 5000], ids=range(5))
+@pytest.mark.parametrize("name", ["", "random-5-1", "random-1-0", "random-1-x", "random-1-" + "9" * 5000], ids=range(5))
 def test_name_of_no_run_is_rejected(name: str) -> None:
     assert check(EXERCISES["raft"], SOLUTIONS["raft"], case=name).status == "unknown-case"

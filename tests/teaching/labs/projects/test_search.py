@@ -150,7 +150,7 @@ def test_name_restores_the_schedule(seed: int, burst: int, moves: tuple[int, ...
 
 
 @pytest.mark.parametrize(
-    "name", ["search-2-1-0-aaa", "search-2-1-999-aaa", "search-2-1-6-aa", "search-4-1-6-aaa", "search-1-0-6", "search-2-"]
+    "name", ["search-2-1-0-aaa", "search-2-1-999-aaa", "search-2-1-6-aa", "search-5-1-6-aaa", "search-1-0-6", "search-2-"]
 )
 def test_malformed_schedule_is_an_unknown_case(name: str) -> None:
     assert check(PROJECTS["raft"], SOLUTIONS["raft"], case=name).status == "unknown-case"

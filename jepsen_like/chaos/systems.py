@@ -97,12 +97,15 @@ def _apache_kafka(directory: Path, node_count: int, settings: Mapping[str, str])
     cluster = systems.apache_kafka(directory, node_count, lambda _: _escaped(settings), jvm_flags=_KAFKA_HEAP)
     proxies = cluster.network = Proxies(pids=cluster.pids)
     nodes = cluster.layout.nodes
-    voters = [f"{node.node_id}@{HOST}:{proxies.add(node_id=node.node_id, target_port=node.controller_port)}" for node in nodes]
+    controller_proxies = {node.node_id: proxies.add(node_id=node.node_id, target_port=node.controller_port) for node in nodes}
+    voters = [f"{node_id}@{HOST}:{port}" for node_id, port in controller_proxies.items()]
     for node in nodes:
         internal_proxy = proxies.add(node_id=node.node_id, target_port=systems.second_port(node))
+        # A follower may learn the leader's address from the leader instead of the list of voters (KIP-853), and would bypass the proxy.
+        controller_listener = f"CONTROLLER://{HOST}:{controller_proxies[node.node_id]}"
         wiring = {
             "listeners": f"PLAINTEXT://{node.address},INTERNAL://{systems.second_address(node)},CONTROLLER://{node.controller_address}",
-            "advertised.listeners": f"PLAINTEXT://{node.address},INTERNAL://{HOST}:{internal_proxy}",
+            "advertised.listeners": f"PLAINTEXT://{node.address},INTERNAL://{HOST}:{internal_proxy},{controller_listener}",
             "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT",
             "inter.broker.listener.name": "INTERNAL",
             "controller.quorum.voters": ",".join(voters),

@@ -8,7 +8,8 @@ Read in this order:
 - `network`: reserving ports. `process_control`: starting, finding and signalling processes.
 - `nodes`: the one class that starts, kills and stops the nodes of a cluster, and waits until they are ready.
 - `start_checks`: whether a node can start. `damage`: the damage that a node has found in its files, and the recovery of a quorum.
-- `view`: the brokers, quorum and partitions as one node reports them. `waiting`: polling for a condition.
+- `view`: the brokers, quorum and partitions as one node reports them. `waiting`: polling for a condition. `threads`: a thread
+  that can be waited for after Ctrl-C.
 - `state`: the one snapshot of the cluster's state that is derived from those views, and the commands that make it healthy.
 - `commands`: the `raftkafka cluster` commands. `options` handles their options, `display` formats their output, and `hints` names the
   command to run next.

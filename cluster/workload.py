@@ -17,6 +17,7 @@ from typing import Any
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
 from raftkafka.cluster.ledger import Ledger
+from raftkafka.cluster.threads import BackgroundThread
 from raftkafka.tools.librdkafka.clients import flush, retry_offset_fetch
 
 _TICK_S = 0.01
@@ -67,8 +68,8 @@ class Workload:
         else:
             reader.subscribe([topic])
         self._stop_producing, self._stop_consuming = threading.Event(), threading.Event()
-        self._producing = threading.Thread(target=self._produce, daemon=True)
-        self._consuming = threading.Thread(target=self._consume, args=(reader,), daemon=True)
+        self._producing = BackgroundThread(self._produce, name="workload-producer")
+        self._consuming = BackgroundThread(self._consume, args=(reader,), name="workload-consumer")
         self._producing.start()
         self._consuming.start()
 

@@ -11,6 +11,7 @@ from raftkafka.cluster.faults.active_fault import ActiveFault, FaultRecord
 from raftkafka.cluster.faults.injector import Injector, require_supported
 from raftkafka.cluster.faults.plans import Step
 from raftkafka.cluster.layout import ClusterError
+from raftkafka.cluster.threads import BackgroundThread
 
 
 class Observer(Protocol):
@@ -46,7 +47,7 @@ class PlanRunner:
         self._stop = stop
         self._patient = patient
         self._elapsed_s = elapsed_s or (lambda: time.monotonic() - start_s)
-        self._threads: list[threading.Thread] = []
+        self._threads: list[BackgroundThread] = []
         self._errors: list[BaseException] = []
 
     def run(self, steps: Sequence[Step]) -> None:
@@ -107,5 +108,5 @@ class PlanRunner:
             except BaseException as error:
                 self._errors.append(error)
 
-        self._threads.append(threading.Thread(target=guarded, name="fault-plan", daemon=True))
+        self._threads.append(BackgroundThread(guarded, name="fault-plan"))
         self._threads[-1].start()

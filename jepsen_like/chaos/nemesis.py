@@ -21,6 +21,7 @@ from raftkafka.cluster.faults.plans import Step
 from raftkafka.cluster.faults.runner import PlanRunner
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.nodes import Nodes
+from raftkafka.cluster.threads import BackgroundThread
 
 
 class FaultHistory(Protocol):
@@ -31,7 +32,7 @@ class FaultHistory(Protocol):
     def nemesis(self, fault: str, value: Mapping[str, Any]) -> None: ...
 
 
-class Nemesis(threading.Thread):
+class Nemesis(BackgroundThread):
     """Executes a fault plan.
 
     `records` has the target and the times of each fault, and `log` has a line for each action. `crashes` lists the nodes that exited
@@ -47,14 +48,13 @@ class Nemesis(threading.Thread):
         stop: threading.Event,
         actions: Mapping[str, Callable[[ActiveFault], None]] | None = None,
     ) -> None:
-        super().__init__(name="nemesis", daemon=True)
+        super().__init__(self.execute, args=(plan,), name="nemesis")
         self.records: list[FaultRecord] = []
         self.log: list[str] = []
         self.crashes: list[str] = []
         self.skipped: list[str] = []
         self.error: BaseException | None = None
         self._injector = Injector(cluster, journal=Journal(cluster.layout.directory), on_begin=self._began, actions=actions)
-        self._plan = plan
         self._recording = recording
         self._stop_event = stop
 
@@ -74,9 +74,6 @@ class Nemesis(threading.Thread):
         """The nodes that a fault keeps down or paused."""
         conditions = self._injector.conditions
         return conditions.down | conditions.paused
-
-    def run(self) -> None:
-        self.execute(self._plan)
 
     def execute(self, plan: Sequence[Step], elapsed_s: Callable[[], float] | None = None) -> None:
         """Injects the faults until the plan is complete or the run ends. A caller with several plans calls this instead of `start`.

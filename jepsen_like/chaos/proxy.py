@@ -26,6 +26,7 @@ from raftkafka.cluster.faults.conditions import Link
 from raftkafka.cluster.layout import HOST
 from raftkafka.cluster.network.ports import listen
 from raftkafka.cluster.process_control.process_table import has_connection
+from raftkafka.cluster.threads import BackgroundThread
 
 _CHUNK_BYTES = 64 * 1024
 _MAX_BUFFERED_CHUNKS = 256
@@ -52,7 +53,7 @@ class Proxies:
         self._shape = NetworkFaults()
         self._identified: set[int] = set()
         self._ready = threading.Event()
-        self._thread = threading.Thread(target=trio.run, args=(self._serve,), name="proxies", daemon=True)
+        self._thread = BackgroundThread(trio.run, args=(self._serve,), name="proxies")
         self._thread.start()
         self._ready.wait()
 

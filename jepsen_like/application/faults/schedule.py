@@ -22,6 +22,7 @@ from raftkafka.base.printable import printable
 from raftkafka.cluster.faults.active_fault import ActiveFault, FaultRecord
 from raftkafka.cluster.faults.plans import Step
 from raftkafka.cluster.nodes import Nodes
+from raftkafka.cluster.threads import BackgroundThread
 from raftkafka.faults.kinds import MOMENTS
 
 _BETWEEN_INTERRUPTIONS_S = 5.0
@@ -77,7 +78,7 @@ class Interruption(Protocol):
 class HeldFault:
     """A fault that lasts until its `FaultSchedule.holding` block ends."""
 
-    def __init__(self, nemesis: Nemesis, thread: threading.Thread, *, index: int) -> None:
+    def __init__(self, nemesis: Nemesis, thread: BackgroundThread, *, index: int) -> None:
         self._nemesis = nemesis
         self._thread = thread
         self._index = index
@@ -113,7 +114,7 @@ class FaultSchedule:
         self._stop = threading.Event()
         # One nemesis numbers all faults. The number names a fault's counter file, so two faults must never share it.
         self._nemesis = Nemesis(cluster=cluster, plan=(), recording=_Clock(watch.course.start_s), stop=self._stop, actions=actions)
-        self._threads: list[threading.Thread] = []
+        self._threads: list[BackgroundThread] = []
         self._shown_count = 0
 
     @property
@@ -217,8 +218,8 @@ class FaultSchedule:
         write_atomically(directory / "faults.txt", "".join(f"{printable(text)}\n" for text in self._nemesis.log))
         save_plan(directory, self._nemesis.records, start_s=self._began_s)
 
-    def _start(self, plan: Sequence[Step], clock: _PlanClock) -> threading.Thread:
-        thread = threading.Thread(target=self._nemesis.execute, args=(plan, clock.elapsed_s), name="nemesis", daemon=True)
+    def _start(self, plan: Sequence[Step], clock: _PlanClock) -> BackgroundThread:
+        thread = BackgroundThread(self._nemesis.execute, args=(plan, clock.elapsed_s), name="nemesis")
         thread.start()
         self._threads.append(thread)
         return thread

@@ -15,6 +15,7 @@ from jepsen_like.application.inputs.source import FeedError, Source
 from jepsen_like.application.inputs.templates import make_poison_record, make_records
 from jepsen_like.application.inputs.topic_source import TopicSource
 from jepsen_like.application.thresholds import INPUT_DRAIN_TIMEOUT_S
+from raftkafka.cluster.threads import BackgroundThread
 
 DUPLICATE_EVERY = 20
 _POLL_S = 0.05
@@ -33,7 +34,7 @@ class Feeder:
         self._bootstrap = bootstrap
         self._start_command = start_command
         self._pace = Pace()
-        self._thread = threading.Thread(target=self._run, name="feeder", daemon=True)
+        self._thread = BackgroundThread(self._run, name="feeder")
 
         # The run's requests to the thread.
         self._wake_up = threading.Event()

@@ -12,6 +12,7 @@ from jepsen_like.application.logs import Logs
 from jepsen_like.application.outputs.appearances import Appearance, Appearances, Position
 from jepsen_like.application.processes.command import Command
 from jepsen_like.application.thresholds import OUTPUT_COMMAND_TIMEOUT_S
+from raftkafka.cluster.threads import BackgroundThread
 
 MAX_OUTPUT_BYTES = 256 << 20
 MIN_PAUSE_S = 1.0
@@ -39,7 +40,7 @@ class CommandReader:
         self._appearances: Appearances = {}
         self._command: Command | None = None
         self._stopping = threading.Event()
-        self._thread = threading.Thread(target=self._follow, name="output-command", daemon=True)
+        self._thread = BackgroundThread(self._follow, name="output-command")
 
     def appearances(self, logs: Logs) -> Appearances:
         """Returns what the latest successful run of the command printed."""

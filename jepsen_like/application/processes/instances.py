@@ -17,6 +17,7 @@ from jepsen_like.application.observations import End, Process
 from jepsen_like.application.processes.control import ControlError
 from jepsen_like.application.processes.launcher import Launcher
 from jepsen_like.application.thresholds import MAX_RESTARTS
+from raftkafka.cluster.threads import BackgroundThread
 
 _RESTART_DELAY_S = 0.5
 
@@ -166,7 +167,7 @@ class Instances:
         """Whether the run acts as a supervisor. Otherwise the first failure ends the application."""
         self.release = release
         self._launcher = launcher
-        self._restarts: dict[int, threading.Thread] = {}
+        self._restarts: dict[int, BackgroundThread] = {}
 
     def start(self, count: int) -> None:
         for number in range(1, count + 1):
@@ -196,7 +197,7 @@ class Instances:
         threads = []
         for instance in self.all:
             instance.is_closed = True
-            thread = threading.Thread(target=self._stop, args=(instance,), name="stop", daemon=True)
+            thread = BackgroundThread(self._stop, args=(instance,), name="stop")
             thread.start()
             threads.append(thread)
         for thread in threads:
@@ -233,7 +234,7 @@ class Instances:
                 return True
             if not self._should_restart(instance):
                 return False
-            restart = threading.Thread(target=self._restart, args=(instance,), name="restart", daemon=True)
+            restart = BackgroundThread(self._restart, args=(instance,), name="restart")
             self._restarts[instance.number] = restart
             restart.start()
             return True

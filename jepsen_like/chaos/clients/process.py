@@ -16,7 +16,6 @@ from __future__ import annotations
 import contextlib
 import json
 import subprocess
-import threading
 import time
 from pathlib import Path
 
@@ -25,6 +24,7 @@ from jepsen_like.chaos.reaper import Reaper, kill_group
 from jepsen_like.chaos.recording import Recording
 from jepsen_like.history import OpType
 from raftkafka.base.program import module
+from raftkafka.cluster.threads import BackgroundThread
 
 
 class ClientProcess:
@@ -43,7 +43,7 @@ class ClientProcess:
             command = module("jepsen_like.chaos.clients.main")
             self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors, start_new_session=True)
         reaper.watch(self._process.pid)
-        self._reader = threading.Thread(target=self._read, name=task.name, daemon=True)
+        self._reader = BackgroundThread(self._read, name=task.name)
         self._reader.start()
         self._send(task.as_json())
 

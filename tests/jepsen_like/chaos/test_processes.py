@@ -7,14 +7,15 @@ import os
 import signal
 import subprocess
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import psutil
 import pytest
 
 from jepsen_like.chaos.clients.load import FROZEN_AFTER_S, Load
-from jepsen_like.chaos.clients.worker import Target, WorkloadSettings
+from jepsen_like.chaos.clients.process import ClientProcess
+from jepsen_like.chaos.clients.worker import ClientKind, ClientTask, Target, WorkloadSettings
 from jepsen_like.chaos.reaper import Reaper
 from jepsen_like.chaos.recording import Recording
 from jepsen_like.checker import Outcome, check
@@ -51,6 +52,16 @@ def read_until(run: subprocess.Popen[str], text: str) -> None:
     assert any(text in line for line in run.stdout)
 
 
+def call_with_interrupt(function: Callable[[], object], *, after_s: float) -> None:
+    """Calls a function, and ends it after this time with a `KeyboardInterrupt`, as Ctrl-C does."""
+    previous_handler = signal.signal(signal.SIGALRM, signal.default_int_handler)
+    with contextlib.suppress(KeyboardInterrupt):
+        signal.setitimer(signal.ITIMER_REAL, after_s)
+        function()
+        signal.setitimer(signal.ITIMER_REAL, 0)
+    signal.signal(signal.SIGALRM, previous_handler)
+
+
 def is_running(process: psutil.Process) -> bool:
     with contextlib.suppress(psutil.NoSuchProcess):
         return process.is_running() and process.status() != psutil.STATUS_ZOMBIE
@@ -74,6 +85,23 @@ def test_ctrl_c_ends_a_run_whose_clients_are_frozen(tmp_path: Path) -> None:
         assert run.wait(TIMEOUT_S) == 3, text
     assert "Safety: unknown. The records were not read back, because the run was interrupted twice." in text
     assert not any(map(is_running, children))
+
+
+def test_interrupts_during_the_wait_for_a_client_do_not_hide_its_process(tmp_path: Path) -> None:
+    target = Target(client={}, ports={}, directory=str(tmp_path), topic="records")
+    task = ClientTask(kind=ClientKind.PROBE, seed=1, target=target, settings=WorkloadSettings(), first=1, step=1)
+    with Reaper(tmp_path / "scratch") as reaper:
+        client = ClientProcess(task, reaper=reaper, log=tmp_path / "clients.log")
+        os.kill(client.pid, signal.SIGSTOP)
+
+        def poll_for_exit() -> None:
+            while client.exit_code is None:
+                pass
+
+        for _ in range(200):
+            call_with_interrupt(poll_for_exit, after_s=0.001)
+        call_with_interrupt(client.kill, after_s=TIMEOUT_S)
+        assert not psutil.pid_exists(client.pid)
 
 
 def test_frozen_client_is_replaced_and_its_successor_sends_new_values(tmp_path: Path) -> None:

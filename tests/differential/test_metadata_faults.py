@@ -14,7 +14,7 @@ from raftkafka.cluster.faults.injector import Injector
 from raftkafka.cluster.layout import HOST
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.faults.parser import parse_fault
-from raftkafka.protocol.messages.create_topics import CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest
+from raftkafka.protocol.messages.create_topics import CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from raftkafka.protocol.messages.metadata import MetadataRequestTopic, MetadataResponse, MetadataResponseTopic
 from tests.java.apache_kafka import kafka_home
 from tests.testing.raw_metadata import metadata_from
@@ -38,9 +38,9 @@ def topic_on(injector: Injector, node_id: int, name: str) -> MetadataResponseTop
     return wait_until(lambda: next((topic for topic in ask(injector, node_id).topics if topic.name == name), None))
 
 
-def create_topic(injector: Injector, name: str, replicas: list[int]) -> None:
+def create_topic(injector: Injector, name: str, replicas: list[int], *configs: CreatableTopicConfig) -> None:
     assignment = CreatableReplicaAssignment(partition_index=0, broker_ids=replicas)
-    topic = CreatableTopic(name=name, num_partitions=-1, replication_factor=-1, assignments=[assignment])
+    topic = CreatableTopic(name=name, num_partitions=-1, replication_factor=-1, assignments=[assignment], configs=list(configs))
     injector.admin(lambda client: client.send(CreateTopicsRequest(topics=[topic], timeout_ms=30_000), replicas[0]))
 
 

@@ -16,10 +16,10 @@ from raftkafka.cluster.faults.injector import Injector
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.leadership import elect_unclean
 from raftkafka.cluster.waiting import wait_until
-from raftkafka.protocol.messages.create_topics import CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
+from raftkafka.protocol.messages.create_topics import CreatableTopicConfig
 from raftkafka.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from raftkafka.protocol.messages.offset_for_leader_epoch import OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic
-from tests.differential.test_metadata_faults import topic_on
+from tests.differential.test_metadata_faults import create_topic, topic_on
 from tests.java.apache_kafka import kafka_home
 from tests.testing.test_cluster import send
 
@@ -33,13 +33,6 @@ def injector(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFa
     with closing(make_cluster(request.param, tmp_path_factory.mktemp(request.param), 3)) as cluster:
         start_nodes(cluster, tmp_path_factory.mktemp("logs"))
         yield Injector(cluster)
-
-
-def create_topic(injector: Injector, name: str, replicas: list[int]) -> None:
-    assignment = CreatableReplicaAssignment(partition_index=0, broker_ids=replicas)
-    one_replica_suffices = CreatableTopicConfig(name="min.insync.replicas", value="1")
-    topic = CreatableTopic(name=name, num_partitions=-1, replication_factor=-1, assignments=[assignment], configs=[one_replica_suffices])
-    injector.admin(lambda client: client.send(CreateTopicsRequest(topics=[topic], timeout_ms=30_000), replicas[0]))
 
 
 def truncate_and_regrow(injector: Injector, topic: str) -> None:
@@ -62,7 +55,7 @@ def truncate_and_regrow(injector: Injector, topic: str) -> None:
 
 
 def test_only_the_leader_epochs_show_that_a_log_was_truncated_and_has_grown_again(injector: Injector) -> None:
-    create_topic(injector, "regrown", [1, 2])
+    create_topic(injector, "regrown", [1, 2], CreatableTopicConfig(name="min.insync.replicas", value="1"))
     old_epoch = topic_on(injector, 1, "regrown").partitions[0].leader_epoch
     truncate_and_regrow(injector, "regrown")
     new_epoch = topic_on(injector, 2, "regrown").partitions[0].leader_epoch

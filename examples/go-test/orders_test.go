@@ -21,7 +21,8 @@ type cluster struct {
 	Token            string `json:"api_token"`
 }
 
-// startCluster starts a cluster that is deleted at the end of the test, or when the test process is killed.
+// startCluster starts a cluster that is deleted at the end of the test, or when the
+// test process is killed.
 func startCluster(t *testing.T) (c cluster) {
 	command := exec.Command("raftkafka", "cluster", "disposable", "--api")
 	command.Stderr = os.Stderr
@@ -52,11 +53,15 @@ func (c cluster) call(t *testing.T, method, path, body string) (result map[strin
 func TestProducerSurvivesFaults(t *testing.T) {
 	c := startCluster(t)
 	c.call(t, "POST", "/v1/topics", `{"name": "orders"}`)
-	client, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(c.BootstrapServers, ",")...), kgo.MetadataMinAge(100*time.Millisecond))
+	client, err := kgo.NewClient(
+		kgo.SeedBrokers(strings.Split(c.BootstrapServers, ",")...),
+		kgo.MetadataMinAge(100*time.Millisecond),
+	)
 	check(t, err)
 	defer client.Close()
 	produce := func(wantOffset int64) {
-		record, err := client.ProduceSync(context.Background(), &kgo.Record{Topic: "orders"}).First()
+		order := &kgo.Record{Topic: "orders"}
+		record, err := client.ProduceSync(context.Background(), order).First()
 		check(t, err)
 		if record.Offset != wantOffset {
 			t.Fatalf("the record has offset %d, want %d", record.Offset, wantOffset)
@@ -66,11 +71,14 @@ func TestProducerSurvivesFaults(t *testing.T) {
 	produce(0)
 	crash := c.call(t, "POST", "/v1/faults", `{"fault": "kill leader:orders:0"}`)
 	produce(1)
-	c.call(t, "DELETE", fmt.Sprint("/v1/faults/", crash["id"]), "") // returns when the node is back in the ISR
+	// This request returns when the node is back in the ISR.
+	c.call(t, "DELETE", fmt.Sprint("/v1/faults/", crash["id"]), "")
 
-	rejections := c.call(t, "POST", "/v1/inject-error", `{"api": "Produce", "error": "NOT_LEADER_OR_FOLLOWER", "times": 2}`)
+	rule := `{"api": "Produce", "error": "NOT_LEADER_OR_FOLLOWER", "times": 2}`
+	rejections := c.call(t, "POST", "/v1/inject-error", rule)
 	produce(2)
-	if count := c.call(t, "GET", fmt.Sprint("/v1/faults/", rejections["id"]), "")["count"]; count != 2.0 {
+	state := c.call(t, "GET", fmt.Sprint("/v1/faults/", rejections["id"]), "")
+	if count := state["count"]; count != 2.0 {
 		t.Fatalf("%v requests were rejected, want 2", count)
 	}
 }

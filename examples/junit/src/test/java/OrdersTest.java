@@ -22,9 +22,13 @@ class OrdersTest {
 
     @BeforeAll
     static void startCluster() throws Exception {
-        process = new ProcessBuilder("raftkafka", "cluster", "disposable", "--api").start();
+        String[] command = {"raftkafka", "cluster", "disposable", "--api"};
+        process = new ProcessBuilder(command).start();
         String line = process.inputReader().readLine();
-        if (line == null) throw new IllegalStateException(new String(process.getErrorStream().readAllBytes()));
+        if (line == null) {
+            String errors = new String(process.getErrorStream().readAllBytes());
+            throw new IllegalStateException(errors);
+        }
         cluster = new JSONObject(line);
     }
 
@@ -43,35 +47,50 @@ class OrdersTest {
     void producerSurvivesACrashOfTheLeader() throws Exception {
         call("POST", "/v1/topics", Map.of("name", "orders"));
         try (var producer = producer()) {
-            assertEquals(0, producer.send(new ProducerRecord<>("orders", "before")).get().offset());
-            int crashed = call("POST", "/v1/faults", Map.of("fault", "kill leader:orders:0")).getJSONArray("nodes").getInt(0);
-            assertEquals(1, producer.send(new ProducerRecord<>("orders", "after")).get().offset());
-            assertNotEquals(crashed, call("GET", "/v1/topics/orders/partitions/0/leader", Map.of()).getInt("node_id"));
+            assertEquals(0, send(producer, "orders", "before"));
+            String fault = "kill leader:orders:0";
+            var crash = call("POST", "/v1/faults", Map.of("fault", fault));
+            int crashed = crash.getJSONArray("nodes").getInt(0);
+            assertEquals(1, send(producer, "orders", "after"));
+            var leader = call("GET", "/v1/topics/orders/partitions/0/leader", Map.of());
+            assertNotEquals(crashed, leader.getInt("node_id"));
         }
     }
 
     @Test
     void retryAfterALostResponseIsNotStoredTwice() throws Exception {
         call("POST", "/v1/topics", Map.of("name", "payments"));
-        int fault = call("POST", "/v1/drop-response", Map.of("api", "Produce")).getInt("id");
+        var fault = call("POST", "/v1/drop-response", Map.of("api", "Produce"));
         try (var producer = producer()) {
             // With enable.idempotence=false, the retry would get offset 1.
-            assertEquals(0, producer.send(new ProducerRecord<>("payments", "once")).get().offset());
+            assertEquals(0, send(producer, "payments", "once"));
         }
-        assertEquals(1, call("GET", "/v1/faults/" + fault, Map.of()).getInt("count"));
+        var state = call("GET", "/v1/faults/" + fault.getInt("id"), Map.of());
+        assertEquals(1, state.getInt("count"));
     }
 
     static KafkaProducer<String, String> producer() {
-        Map<String, Object> config = Map.of("bootstrap.servers", cluster.getString("bootstrap_servers"));
-        return new KafkaProducer<>(config, new StringSerializer(), new StringSerializer());
+        String brokers = cluster.getString("bootstrap_servers");
+        Map<String, Object> config = Map.of("bootstrap.servers", brokers);
+        var serializer = new StringSerializer();
+        return new KafkaProducer<>(config, serializer, serializer);
     }
 
-    static JSONObject call(String method, String path, Map<String, Object> body) throws Exception {
-        var request = HttpRequest.newBuilder(URI.create(cluster.getString("api_url") + path))
-                .header("Authorization", "Bearer " + cluster.getString("api_token"))
-                .method(method, body.isEmpty()
-                        ? HttpRequest.BodyPublishers.noBody()
-                        : HttpRequest.BodyPublishers.ofString(new JSONObject(body).toString()));
+    /** Sends a record, and returns its offset. */
+    static long send(KafkaProducer<String, String> producer, String topic, String value)
+        throws Exception {
+        return producer.send(new ProducerRecord<>(topic, value)).get().offset();
+    }
+
+    static JSONObject call(String method, String path, Map<String, Object> body)
+        throws Exception {
+        var uri = URI.create(cluster.getString("api_url") + path);
+        var content = body.isEmpty()
+            ? HttpRequest.BodyPublishers.noBody()
+            : HttpRequest.BodyPublishers.ofString(new JSONObject(body).toString());
+        var request = HttpRequest.newBuilder(uri)
+            .header("Authorization", "Bearer " + cluster.getString("api_token"))
+            .method(method, content);
         var response = HTTP.send(request.build(), HttpResponse.BodyHandlers.ofString());
         assertEquals(200, response.statusCode(), response.body());
         return new JSONObject(response.body());

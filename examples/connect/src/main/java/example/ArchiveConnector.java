@@ -7,7 +7,10 @@ import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.connect.connector.Task;
 import org.apache.kafka.connect.sink.SinkConnector;
 
-/** A sink connector that archives records in the files of a directory, as a connector for an object store does. */
+/**
+ * A sink connector that archives records in the files of a directory, as a connector
+ * for an object store does.
+ */
 public class ArchiveConnector extends SinkConnector {
     static final String VERSION = "1";
     static final String DIRECTORY = "directory";
@@ -21,7 +24,12 @@ public class ArchiveConnector extends SinkConnector {
 
     @Override
     public ConfigDef config() {
-        return new ConfigDef().define(DIRECTORY, ConfigDef.Type.STRING, ConfigDef.Importance.HIGH, "The directory of the archive.");
+        return new ConfigDef().define(
+            DIRECTORY,
+            ConfigDef.Type.STRING,
+            ConfigDef.Importance.HIGH,
+            "The directory of the archive."
+        );
     }
 
     @Override

@@ -22,7 +22,8 @@ public class ArchiveTask extends SinkTask {
     private static final boolean MISTAKE = "1".equals(System.getenv("MISTAKE"));
 
     private final List<String> buffer = new ArrayList<>();
-    private final ScheduledExecutorService timer = Executors.newSingleThreadScheduledExecutor();
+    private final ScheduledExecutorService timer =
+        Executors.newSingleThreadScheduledExecutor();
     private Path directory;
 
     @Override
@@ -44,7 +45,8 @@ public class ArchiveTask extends SinkTask {
     @Override
     public void flush(Map<TopicPartition, OffsetAndMetadata> offsets) {
         if (!MISTAKE) {
-            // Connect commits the offsets of all records that it has passed to put() as soon as this method returns.
+            // Connect commits the offsets of all records that it has passed to put() as
+            // soon as this method returns.
             writeFile();
         }
     }

@@ -28,10 +28,15 @@ public class Invoices {
         Configuration config = new Configuration();
         config.setString("execution.checkpointing.interval", "1 s");
         config.setString("execution.checkpointing.dir", checkpoints.toUri().toString());
-        config.setString("execution.checkpointing.externalized-checkpoint-retention", "RETAIN_ON_CANCELLATION");
+        config.setString(
+            "execution.checkpointing.externalized-checkpoint-retention",
+            "RETAIN_ON_CANCELLATION"
+        );
         config.setString("rest.bind-address", "127.0.0.1");
         config.setString("jobmanager.bind-host", "127.0.0.1");
-        latestCheckpoint(checkpoints).ifPresent(path -> config.setString("execution.state-recovery.path", path.toUri().toString()));
+        latestCheckpoint(checkpoints).ifPresent(path ->
+            config.setString("execution.state-recovery.path", path.toUri().toString())
+        );
 
         KafkaSource<String> orders = KafkaSource.<String>builder()
             .setBootstrapServers(brokers)
@@ -43,28 +48,50 @@ public class Invoices {
         KafkaSink<String> invoices = KafkaSink.<String>builder()
             .setBootstrapServers(brokers)
             .setRecordSerializer(
-                KafkaRecordSerializationSchema.builder().setTopic("invoices").setValueSerializationSchema(new SimpleStringSchema()).build())
-            .setDeliveryGuarantee(MISTAKE ? DeliveryGuarantee.AT_LEAST_ONCE : DeliveryGuarantee.EXACTLY_ONCE)
+                KafkaRecordSerializationSchema.builder()
+                    .setTopic("invoices")
+                    .setValueSerializationSchema(new SimpleStringSchema())
+                    .build()
+            )
+            .setDeliveryGuarantee(
+                MISTAKE
+                    ? DeliveryGuarantee.AT_LEAST_ONCE
+                    : DeliveryGuarantee.EXACTLY_ONCE
+            )
             .setTransactionalIdPrefix("invoices")
-            // Flink's default of one hour exceeds the brokers' transaction.max.timeout.ms.
+            // Flink's default of one hour exceeds the brokers'
+            // transaction.max.timeout.ms.
             .setProperty("transaction.timeout.ms", "600000")
             .build();
 
-        StreamExecutionEnvironment flink = StreamExecutionEnvironment.createLocalEnvironment(1, config);
-        flink.fromSource(orders, WatermarkStrategy.noWatermarks(), "orders").uid("orders")
+        StreamExecutionEnvironment flink =
+            StreamExecutionEnvironment.createLocalEnvironment(1, config);
+        flink
+            .fromSource(orders, WatermarkStrategy.noWatermarks(), "orders")
+            .uid("orders")
             .map(order -> "{\"invoice\": " + order + "}")
-            .sinkTo(invoices).uid("invoices");
+            .sinkTo(invoices)
+            .uid("invoices");
         flink.execute("invoices");
     }
 
-    /** Returns the complete checkpoint with the highest number. Each start of the job has a folder of its own. */
-    private static Optional<Path> latestCheckpoint(Path checkpoints) throws IOException {
+    /**
+     * Returns the complete checkpoint with the highest number. Each start of the job
+     * has a folder of its own.
+     */
+    private static Optional<Path> latestCheckpoint(Path checkpoints)
+        throws IOException {
         try (Stream<Path> files = Files.walk(checkpoints)) {
-            return files.filter(file -> file.endsWith("_metadata")).map(Path::getParent).max(Comparator.comparingLong(Invoices::numberOf));
+            return files
+                .filter(file -> file.endsWith("_metadata"))
+                .map(Path::getParent)
+                .max(Comparator.comparingLong(Invoices::numberOf));
         }
     }
 
     private static long numberOf(Path checkpoint) {
-        return Long.parseLong(checkpoint.getFileName().toString().substring(CHECKPOINT_PREFIX.length()));
+        return Long.parseLong(
+            checkpoint.getFileName().toString().substring(CHECKPOINT_PREFIX.length())
+        );
     }
 }

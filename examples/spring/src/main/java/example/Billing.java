@@ -11,7 +11,10 @@ import org.springframework.web.bind.annotation.GetMapping;
 import org.springframework.web.bind.annotation.RestController;
 import tools.jackson.databind.json.JsonMapper;
 
-/** Writes an invoice for each order. An order that fails is retried from a retry topic, and in the end goes to orders-dlt. */
+/**
+ * Writes an invoice for each order. An order that fails is retried from a retry topic,
+ * and in the end goes to orders-dlt.
+ */
 @SpringBootApplication
 @RestController
 public class Billing {
@@ -39,12 +42,19 @@ public class Billing {
     void bill(String message) {
         Order order = json.readValue(message, Order.class);
         if (order.cents() <= 0) {
-            throw new IllegalArgumentException("order " + order.order() + " has no amount");
+            throw new IllegalArgumentException(
+                "order " + order.order() + " has no amount"
+            );
         }
         Invoice invoice = new Invoice(order.order(), order.cents(), taxOf(order));
-        var sent = kafka.send("invoices", order.customer(), json.writeValueAsString(invoice));
+        var sent = kafka.send(
+            "invoices",
+            order.customer(),
+            json.writeValueAsString(invoice)
+        );
         if (!MISTAKE) {
-            // Spring commits the order's offset after this method returns, so the invoice must be acknowledged by then.
+            // Spring commits the order's offset after this method returns, so the
+            // invoice must be acknowledged by then.
             sent.join();
         }
         invoiceCount.incrementAndGet();

@@ -13,7 +13,10 @@ import org.apache.kafka.streams.kstream.Consumed;
 import org.apache.kafka.streams.kstream.Materialized;
 import org.apache.kafka.streams.kstream.Produced;
 
-/** Adds up the payments of each account in a state store, and writes every new balance to the topic "balances". */
+/**
+ * Adds up the payments of each account in a state store, and writes every new balance
+ * to the topic "balances".
+ */
 public class Balances {
     private static final boolean MISTAKE = "1".equals(System.getenv("MISTAKE"));
     static final ObjectMapper JSON = new ObjectMapper();
@@ -21,20 +24,29 @@ public class Balances {
     public static void main(String[] arguments) throws InterruptedException {
         Properties config = new Properties();
         config.put(StreamsConfig.APPLICATION_ID_CONFIG, "balances");
-        config.put(StreamsConfig.BOOTSTRAP_SERVERS_CONFIG, System.getenv("KAFKA_BOOTSTRAP_SERVERS"));
+        config.put(
+            StreamsConfig.BOOTSTRAP_SERVERS_CONFIG,
+            System.getenv("KAFKA_BOOTSTRAP_SERVERS")
+        );
         config.put(StreamsConfig.STATE_DIR_CONFIG, System.getenv("STATE_DIR"));
         if (!MISTAKE) {
-            // With the default, at_least_once, a payment that is processed again after a crash is added again.
-            config.put(StreamsConfig.PROCESSING_GUARANTEE_CONFIG, StreamsConfig.EXACTLY_ONCE_V2);
+            // With the default, at_least_once, a payment that is processed again after
+            // a crash is added again.
+            config.put(
+                StreamsConfig.PROCESSING_GUARANTEE_CONFIG,
+                StreamsConfig.EXACTLY_ONCE_V2
+            );
         }
 
         StreamsBuilder builder = new StreamsBuilder();
-        builder.stream("payments", Consumed.with(Serdes.String(), Serdes.String()))
+        builder
+            .stream("payments", Consumed.with(Serdes.String(), Serdes.String()))
             .groupByKey()
             .aggregate(
                 () -> 0L,
                 (account, payment, balance) -> balance + centsOf(payment),
-                Materialized.with(Serdes.String(), Serdes.Long()))
+                Materialized.with(Serdes.String(), Serdes.Long())
+            )
             .toStream()
             .to("balances", Produced.with(Serdes.String(), Serdes.Long()));
 

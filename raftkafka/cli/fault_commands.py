@@ -25,7 +25,7 @@ MAX_TIME_S = 86_400.0
 @click.option("--list", "list_faults", is_flag=True, help="List the faults, their targets and the scenarios, and exit.")
 @reports_errors
 def inject(name: str, words: tuple[str, ...], time_s: float | None, plan_file: str | None, seed: int | None, list_faults: bool) -> None:
-    """Inject any fault or scenario, remove it, and wait for recovery.
+    """Inject a fault or a scenario, remove it, and wait for recovery.
 
     \b
     Examples:

@@ -140,7 +140,7 @@ def sim_many(seed: int, fresh: bool, count: int, profile_name: str | None, broke
     "pairs_file",
     type=click.Path(path_type=Path),
     callback=writable_file,
-    help="Write every pair that never met to this file.",
+    help="Write each pair of features that never occurred together in a run to this file.",
 )
 @click.option("--exclusions", is_flag=True, help="List the combinations that the search avoids, with the reasons, and exit.")
 @click.option("--only", metavar="NAMES", help="Run only these searches, such as cluster or log, separated by commas.")
@@ -158,7 +158,8 @@ def sim_search(
     """Search for bugs in random combinations of workloads and faults.
 
     Each seed of a cluster combines workloads, cluster conditions, faults and held messages. A part of the time goes to searches of single
-    components. The command ends at the first failure or when its time is spent, and reports the pairs that never met.
+    components. The command ends at the first failure or when its time is spent, and reports the pairs of these
+    features that never occurred together in a run.
     """
     from raftkafka.cli.simulator.arguments import rules_of
     from raftkafka.cli.simulator.search import SearchOptions, print_exclusions, search, search_weights

@@ -72,8 +72,10 @@ class ReplicationEvidence:
     def received(self, broker: int, log: list[Entry], sender: int, state: SenderState) -> None:
         """Gives a broker credit for a message from another one."""
         key = broker, state.epoch, sender
-        if len(state.log) > self._fetched[key]:
-            self._fetched[key] = max(self._fetched[key], common_length(state.log, log))
+        known_length = self._fetched[key]
+        # Comparing the logs is expensive, and cannot raise the known length unless the sender's log is longer than that.
+        if len(state.log) > known_length:
+            self._fetched[key] = max(known_length, common_length(state.log, log))
         self.justify(broker, state.high_watermark)
 
     def proposed(self, partition_epoch: int, isr: list[int]) -> None:

@@ -316,7 +316,7 @@ def late_snapshots(run: ProjectRun) -> None:
         raft.await_applied([3])
     raft.commit([1], 2)
     raft.await_applied([3])
-    # Of the many messages that a design may send, keep the first and the last of each type for each snapshot.
+    # A design may send many messages, so the case repeats only the first and the last one of each type and snapshot.
     alike: dict[object, list[tuple[int, Message]]] = {}
     for target, message in sent:
         alike.setdefault((message.type, getattr(message, "last_included_index", None)), []).append((target, message))

@@ -58,7 +58,7 @@ class Ledger:
     def read(self) -> int:
         return sum(each.read for each in self.partitions)
 
-    def was_acknowledged(self, partition: int, offset: int | None, number: int, now: float) -> None:
+    def note_acknowledgement(self, partition: int, offset: int | None, number: int, now: float) -> None:
         """Notes an acknowledgement. It has no offset if the broker only responded that a retry was a duplicate."""
         state = self.partitions[partition]
         state.acknowledged += 1
@@ -68,7 +68,7 @@ class Ledger:
         state.unread.append((offset, number))
         self._compare(partition)
 
-    def was_read(self, partition: int, offset: int, number: int) -> None:
+    def note_read(self, partition: int, offset: int, number: int) -> None:
         """Notes that the consumer read a record at this offset."""
         state = self.partitions[partition]
         if offset <= state.last_offset:

@@ -145,7 +145,7 @@ class Workload:
                 self.producer_errors[error.name()] += 1
                 return
             self.latencies_ms.append(1000 * (message.latency() or 0.0))
-            self.ledger.was_acknowledged(message.partition() or 0, message.offset(), self._number(message), time.monotonic())
+            self.ledger.note_acknowledgement(message.partition() or 0, message.offset(), self._number(message), time.monotonic())
 
     def _consume(self, consumer: Consumer) -> None:
         while not self._stop_consuming.is_set():
@@ -155,7 +155,7 @@ class Workload:
                         self.consumer_errors[error.name()] += 1
                 elif self._is_own(message):
                     with self.lock:
-                        self.ledger.was_read(message.partition() or 0, message.offset() or 0, self._number(message))
+                        self.ledger.note_read(message.partition() or 0, message.offset() or 0, self._number(message))
                         self.lock.notify_all()
         consumer.close()
 

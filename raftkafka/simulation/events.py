@@ -79,10 +79,17 @@ class EventHeap:
 
     def is_instant_over(self) -> bool:
         """Returns whether all events of the current microsecond have run."""
-        heap = self._heap
-        while heap and heap[0][0] <= self.now_us and type(event := heap[0][2]) is Event and event.cancelled:
-            heappop(heap)
-        return not heap or heap[0][0] > self.now_us
+        return not self._has_due_event_below(0)
+
+    def _has_due_event_below(self, index: int) -> bool:
+        """Returns whether this entry of the heap, or one of its descendants, is due and not cancelled."""
+        if index >= len(self._heap):
+            return False
+        at_us, _, happens = self._heap[index]
+        if at_us > self.now_us:
+            return False
+        is_cancelled = type(happens) is Event and happens.cancelled
+        return not is_cancelled or self._has_due_event_below(2 * index + 1) or self._has_due_event_below(2 * index + 2)
 
     def abandon(self) -> None:
         """Ends the run by discarding all scheduled events and closing all unfinished tasks."""

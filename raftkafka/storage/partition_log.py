@@ -660,7 +660,7 @@ class PartitionLog:
 
     # Durability.
 
-    def needs_flush(self, now_ms: int) -> FlushPlan | None:
+    def take_due_flush(self, now_ms: int) -> FlushPlan | None:
         """Returns the flush that is due now, or None. Report its completion with `flushed`."""
         if self.offline_reason is not None:
             return None
@@ -708,7 +708,7 @@ class PartitionLog:
             self.on_flushed(self)
 
     def flush_deadline_ms(self) -> int:
-        """Returns when `needs_flush` must be called next, or the far future if nothing is pending."""
+        """Returns when `take_due_flush` must be called next, or the far future if nothing is pending."""
         return self._flush.deadline_ms(self.config, self.log_end_offset) if self.offline_reason is None else NEVER_MS
 
     def close(self) -> None:

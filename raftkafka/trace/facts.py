@@ -62,15 +62,17 @@ class Facts:
         log = node.components.raft.state.log
         for entry in log.entries(log.start_offset, min(log.end_offset, MAX_RECORDS)) if log.start_offset < MAX_RECORDS else ():
             subject = f"{QUORUM} {who} {entry.offset}"
-            if self._has_changed("record", subject, entry):
+            if self._update_version("record", subject, entry):
                 self.report("record", subject, {"decisions": decisions_in(entry, topic_name)})
 
     def report(self, kind: str, subject: str, value: Any) -> None:
         self._sink(Fact(self._source.now_us, kind, subject, value))
 
-    def _has_changed(self, kind: str, subject: str, version: object) -> bool:
-        before, self._versions[kind, subject] = self._versions.get((kind, subject)), version
-        return version != before
+    def _update_version(self, kind: str, subject: str, version: object) -> bool:
+        """Stores the version of a fact, and returns whether it differs from the previous one."""
+        previous = self._versions.get((kind, subject))
+        self._versions[kind, subject] = version
+        return version != previous
 
     def _read_elrs(self, image: MetadataImage) -> None:
         if image.offset <= self._image_offset:  # Only the newest committed metadata counts, whichever node has it.
@@ -78,7 +80,7 @@ class Facts:
         self._image_offset = image.offset
         for topic in image.topics.by_id.values():
             for number, partition in topic.partitions.items():
-                if self._has_changed("elr", f"{topic.name}-{number}", partition.elr or None):
+                if self._update_version("elr", f"{topic.name}-{number}", partition.elr or None):
                     self.report("elr", f"{topic.name}-{number}", list(partition.elr))
 
     def _read_sessions(self, who: str, node: BrokerNode) -> None:
@@ -88,7 +90,7 @@ class Facts:
         for node_id in controller.pending.brokers:
             subject = f"{who} n{node_id}"
             deadline_ms = controller.session_deadline_ms(node_id)
-            if self._has_changed("session", subject, deadline_ms):
+            if self._update_version("session", subject, deadline_ms):
                 expires_us = self._source.now_us + (deadline_ms - node.now_ms) * US_PER_MS
                 self.report("session", subject, expires_us if deadline_ms < NEVER_MS else None)
 
@@ -108,7 +110,7 @@ class Facts:
                 self._groups.add(name)
                 generation = group.generation if isinstance(group, ClassicGroup) else group.epoch
                 # A committed offset changes only with the high watermark, so the offsets need not be decoded after every event.
-                if self._has_changed("group", f"{who} {name}", (log.leader_epoch, log.high_watermark, generation)):
+                if self._update_version("group", f"{who} {name}", (log.leader_epoch, log.high_watermark, generation)):
                     offsets = {f"{each[0]}-{each[1]}": found.offset for each, found in table.state.committed_offsets(name)}
                     value = {"name": name, "log": str(log), "generation": generation, "is_classic": isinstance(group, ClassicGroup)}
                     self.report("group", f"{who} {name}", {**value, "offsets": offsets})

@@ -22,18 +22,18 @@ def counts(ledger: Ledger) -> tuple[int, int, int, int]:
 def problems(acknowledged: Records, read: Records, log: Records) -> list[str]:
     ledger = Ledger(1)
     for offset, number in acknowledged:
-        ledger.was_acknowledged(0, offset, number, 1.0)
+        ledger.note_acknowledgement(0, offset, number, 1.0)
     for offset, number in read:
-        ledger.was_read(0, offset, number)
+        ledger.note_read(0, offset, number)
     return list(ledger.problems([log]))
 
 
 def test_consumed_records_are_neither_lost_nor_duplicated() -> None:
     ledger = Ledger(1)
-    ledger.was_read(0, 0, 0)  # the consumer may read a record before the producer gets its acknowledgement
-    ledger.was_acknowledged(0, 0, 0, 1.0)
-    ledger.was_acknowledged(0, None, 1, 1.1)
-    ledger.was_read(0, 1, 1)
+    ledger.note_read(0, 0, 0)  # the consumer may read a record before the producer gets its acknowledgement
+    ledger.note_acknowledgement(0, 0, 0, 1.0)
+    ledger.note_acknowledgement(0, None, 1, 1.1)
+    ledger.note_read(0, 1, 1)
     assert counts(ledger) == (2, 2, 0, 0)
     assert list(ledger.problems([THREE[:2]])) == []
 
@@ -41,10 +41,10 @@ def test_consumed_records_are_neither_lost_nor_duplicated() -> None:
 def test_skipped_acknowledged_record_counts_as_lost() -> None:
     ledger = Ledger(1)
     for number in range(3):
-        ledger.was_acknowledged(0, 10 + number, number, 1.0)
-    ledger.was_read(0, 10, 0)
+        ledger.note_acknowledgement(0, 10 + number, number, 1.0)
+    ledger.note_read(0, 10, 0)
     assert ledger.anomalies[LOST] == 0, "the consumer may still read the later records"
-    ledger.was_read(0, 11, 2)
+    ledger.note_read(0, 11, 2)
     assert ledger.anomalies[LOST] == 1
 
 
@@ -56,10 +56,10 @@ def test_unacknowledged_record_may_be_missing_or_present() -> None:
 
 def test_record_at_two_offsets_is_duplicated_but_a_reread_offset_is_not() -> None:
     ledger = Ledger(1)
-    ledger.was_read(0, 10, 0)
-    ledger.was_read(0, 10, 0)
+    ledger.note_read(0, 10, 0)
+    ledger.note_read(0, 10, 0)
     assert counts(ledger) == (0, 1, 0, 0)
-    ledger.was_read(0, 11, 0)
+    ledger.note_read(0, 11, 0)
     assert counts(ledger) == (0, 2, 0, 1)
 
 
@@ -86,10 +86,10 @@ def test_each_violation_is_reported(acknowledged: Records, read: Records, log: R
 def test_longest_acknowledgement_gap_is_reported_once() -> None:
     ledger = Ledger(2)
     for partition in (0, 1):
-        ledger.was_acknowledged(partition, 0, 0, 10.0)
-    ledger.was_acknowledged(0, 1, 1, 10.9)
-    ledger.was_acknowledged(1, 1, 1, 10.9)
-    ledger.was_acknowledged(0, 2, 2, 10.91)
+        ledger.note_acknowledgement(partition, 0, 0, 10.0)
+    ledger.note_acknowledgement(0, 1, 1, 10.9)
+    ledger.note_acknowledgement(1, 1, 1, 10.9)
+    ledger.note_acknowledgement(0, 2, 2, 10.91)
     assert ledger.take_gaps_s(10.92) == pytest.approx([0.9, 0.9])
     assert ledger.take_gaps_s(10.93) == pytest.approx([0.02, 0.03])
     assert ledger.take_gaps_s(12.9) == pytest.approx([1.99, 2.0]), "nothing was acknowledged since"
@@ -98,8 +98,8 @@ def test_longest_acknowledgement_gap_is_reported_once() -> None:
 def test_an_endless_ledger_forgets_old_records_without_a_false_alarm() -> None:
     ledger = Ledger(1, remembered=10)
     for number in range(100):
-        ledger.was_read(0, number, number)
-        ledger.was_acknowledged(0, number, number, 1.0)
+        ledger.note_read(0, number, number)
+        ledger.note_acknowledgement(0, number, number, 1.0)
     assert len(ledger.partitions[0].offsets) <= 20 and not ledger.anomalies
 
 

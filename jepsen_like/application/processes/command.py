@@ -79,8 +79,11 @@ class Command:
         """The exit code of the shell, or None while it runs. It is negative for a signal."""
         return self._shell.poll()
 
-    def is_running(self) -> bool:
-        """Whether any of the command's processes runs. Ask regularly, because a process that leaves the session must be seen before."""
+    def poll(self) -> bool:
+        """Updates the set of the command's processes, and returns whether any of them runs.
+
+        Call this regularly, because a process that leaves the session can be found only through its parent.
+        """
         has_shell_exited = self.exit_code is not None
         self._members = set(filter(is_alive, self._members))
         seems_over = has_shell_exited and not self._members
@@ -90,12 +93,12 @@ class Command:
 
     def wait(self, timeout_s: float) -> bool:
         """Waits until all processes have exited. Returns false on timeout."""
-        return poll_until(lambda: not self.is_running(), timeout_s=timeout_s, interval_s=_POLL_S)
+        return poll_until(lambda: not self.poll(), timeout_s=timeout_s, interval_s=_POLL_S)
 
     def complete(self, timeout_s: float) -> str | None:
         """Waits for the shell, and kills what is left. Returns None for the exit code 0, and otherwise says how the command failed."""
         try:
-            poll_until(lambda: not self.is_running() or self.exit_code is not None, timeout_s=timeout_s)
+            poll_until(lambda: not self.poll() or self.exit_code is not None, timeout_s=timeout_s)
             exit_code = self.exit_code
         finally:
             self.kill()
@@ -112,7 +115,7 @@ class Command:
     def kill(self) -> None:
         """Kills all processes."""
         deadline_s = time.monotonic() + _KILL_WAIT_S
-        while self.is_running() and time.monotonic() < deadline_s:
+        while self.poll() and time.monotonic() < deadline_s:
             self.send_signal(signal.SIGKILL)
             self.wait(_POLL_S)
 

@@ -86,7 +86,7 @@ class Instance:
         if self.process.end is not None:
             return False
         command = self._control.command
-        if command.is_running() and not self.has_failed:
+        if command.poll() and not self.has_failed:
             return True
         self.process.may_fail = self.may_fail
         if not self.may_fail:

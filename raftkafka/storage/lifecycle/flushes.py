@@ -119,7 +119,7 @@ class LogFlushes:
         syncs: dict[LogDirectory, list[str]] = {}
         for log in list(self._wanted.values()):
             try:
-                plan = log.needs_flush(now_ms)
+                plan = log.take_due_flush(now_ms)
             except ApiError:
                 del self._wanted[log.key]
                 continue

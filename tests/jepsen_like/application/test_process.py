@@ -40,7 +40,7 @@ def test_command_gets_the_address_and_reports_its_exit_code(tmp_path: Path) -> N
 def test_command_runs_until_its_background_processes_exit(tmp_path: Path) -> None:
     command, child = started("sleep 600 & echo $!", tmp_path)
     wait_until(lambda: command.exit_code == 0, what="the shell's exit")
-    assert command.is_running()
+    assert command.poll()
     assert command.stop(grace_s=60)
     assert has_exited(child)
 

@@ -16,7 +16,7 @@ from random import Random
 import attrs
 
 from jepsen_like.application.activity import since
-from jepsen_like.application.faults.trials import MAX_ATTEMPTS, Duration, Trial, step_of, usage_of
+from jepsen_like.application.faults.trials import MAX_ATTEMPTS, Duration, Trial, rotated, step_of, usage_of
 from jepsen_like.application.observations import Observations, Partition, Send, grouped
 from raftkafka.cluster.faults.plans import Step
 
@@ -50,7 +50,8 @@ class BrokerPlan:
     def first_trials(self) -> list[Trial]:
         """Returns the faults that every run gets."""
         rng = Random(f"first faults {self._seed}")
-        return [*self._rejections(rng), *self._aborts(rng), *self._against_producers(rng), *self._coordinator_crashes(rng)]
+        errors = [*self._rejections(rng), *self._aborts(rng)]
+        return rotated([errors, self._against_producers(rng), self._coordinator_crashes(rng)], seed=self._seed)
 
     def repeated_trials(self, round_number: int) -> list[Trial]:
         """Returns the faults that each further round of a long run repeats. None of them is essential."""

@@ -6,6 +6,7 @@ is stuck.
 
 from __future__ import annotations
 
+import itertools
 from random import Random
 
 import attrs
@@ -14,8 +15,9 @@ from jepsen_like.application.activity import since
 from jepsen_like.application.faults.broker_plan import BRIEF_S, SESSION_TIMEOUT_MS, leader_of, used_partitions
 from jepsen_like.application.faults.followers import consumer_racks
 from jepsen_like.application.faults.instance_plan import DOWN_S, SLOW_S
-from jepsen_like.application.faults.trials import Duration, Trial, step_of, usage_of
+from jepsen_like.application.faults.trials import Duration, Trial, rotated, step_of, usage_of
 from jepsen_like.application.observations import Observations, Partition
+from jepsen_like.application.thresholds import EXIT_AFTER_OUTAGE_S
 from raftkafka.protocol.api_keys import ApiKey
 
 FLAPPING_S = 5.0
@@ -37,6 +39,7 @@ class RoundOptions:
     may_crash: bool = False
     may_lose_data: bool = False
     may_change_ports: bool = True
+    has_time_limit: bool = False
     racks: frozenset[str] = frozenset()
     failover_s: float = 0.0
 
@@ -48,6 +51,7 @@ class LeadershipPlan:
         self._usage = usage_of(seen)
         self._options = options
         self._rng = Random(f"leadership faults {seed}")
+        self._seed = seed
         self._is_odd_seed = seed % 2 == 1
         recent_api_keys = {request.api_key for request in since(seen.requests, seen.requests[-1].at_s - SLOW_S)} if seen.requests else set()
         commit_interval_s = seen.measured.commit_interval_s
@@ -63,12 +67,9 @@ class LeadershipPlan:
         self._written = [partition for partition in self._used if partition.topic in busiest_topics]
 
     def trials(self) -> list[Trial]:
-        """Returns one round. The graceful faults come first, because a short `--time` leaves room for only a few."""
-        return [
-            self._flapping(),
-            *self._follower_faults(),
-            *self._overtaken_validation(),
-            *self._coordinator_moves(),
+        """Returns one round. With a time limit, the graceful faults always come first, because there may be room for only a few."""
+        elections = [self._flapping(), *self._follower_faults(), *self._overtaken_validation(), *self._coordinator_moves()]
+        broker_faults = [
             self._rolling_restart(),
             self._reassignment(),
             *self._new_address(),
@@ -76,10 +77,11 @@ class LeadershipPlan:
             *self._crashes(),
             self._isolation(),
             self._silence(),
-            *self._outages(),
-            *self._truncation(),
-            *self._incomplete_metadata(),
         ]
+        topic_faults = [*self._outages(), *self._truncation(), *self._incomplete_metadata()]
+        if self._options.has_time_limit:
+            return [*elections, *broker_faults, *topic_faults]
+        return _with_delays_after_outages(rotated([elections, broker_faults, topic_faults], seed=self._seed))
 
     def untested(self) -> list[str]:
         """Returns what a round with this seed leaves out."""
@@ -244,3 +246,12 @@ class LeadershipPlan:
 
     def _one_of_each(self, *choices: list[Partition]) -> list[Partition]:
         return list(dict.fromkeys(self._rng.choice(partitions) for partitions in choices if partitions))
+
+
+def _with_delays_after_outages(trials: list[Trial]) -> list[Trial]:
+    """Delays a fault that follows an outage until the outage explains no exit. Otherwise a crash that it causes would be only a warning."""
+    delayed = trials[:1]
+    for previous, trial in itertools.pairwise(trials):
+        follows_outage = previous.allows_exits and not trial.allows_exits
+        delayed.append(attrs.evolve(trial, delay_s=EXIT_AFTER_OUTAGE_S) if follows_outage else trial)
+    return delayed

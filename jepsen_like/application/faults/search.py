@@ -151,6 +151,8 @@ class Search:
                 if (reason := self._reason_to_end_the_round(until_s)) is not None:
                     self._skipping_reason = reason
                     return
+                if trial.delay_s:
+                    self._watch.sleep(trial.delay_s, doing="waiting whether the outage makes the application exit")
                 self._runner.run(trial)
             if not self._application.has_time_limit:
                 return
@@ -171,6 +173,7 @@ class Search:
             may_crash=application.may_crash and self._runner.are_instances_reachable,
             may_lose_data=application.may_lose_data,
             may_change_ports=application.first_port is None,
+            has_time_limit=application.has_time_limit,
             racks=frozenset(self._racks),
             failover_s=self._failover_s,
         )

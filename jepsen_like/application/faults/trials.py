@@ -56,6 +56,8 @@ class Trial:
     """Whether the application must have resumed all its work before it, and must do so again after it."""
     needs_commits: bool = False
     """Whether the application has recovered only when it has committed, however rarely it does that."""
+    delay_s: float = 0.0
+    """How long the search waits before it."""
 
     @property
     def allows_exits(self) -> bool:
@@ -108,6 +110,15 @@ def _sends_at_work(seen: Observations) -> list[Send]:
 def step_of(text: str, rng: Random, *, duration_s: float, at_s: float = 0.0) -> Step:
     """Returns a step that begins `at_s` after the start of its trial."""
     return Step(at_s=at_s, duration_s=duration_s, fault=parse_fault(text, Runtime.APPLICATION), seed=rng.randrange(1 << 32), lane=None)
+
+
+def rotated(parts: Sequence[Sequence[Trial]], *, seed: int) -> list[Trial]:
+    """Joins the parts of a series of trials. Seed 1 begins with the first part, seed 2 with the second, and so on.
+
+    A run ends at the first fault that stops the application. If all seeds had one order, that bug would hide those of the later faults.
+    """
+    first = (seed - 1) % len(parts)
+    return [trial for part in (*parts[first:], *parts[:first]) for trial in part]
 
 
 def must_come_at_its_moment(step: Step) -> bool:

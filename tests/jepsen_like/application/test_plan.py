@@ -7,6 +7,7 @@ from pathlib import Path
 import attrs
 import pytest
 
+from jepsen_like.application import thresholds
 from jepsen_like.application.faults.broker_plan import BrokerPlan
 from jepsen_like.application.faults.followers import serving_follower
 from jepsen_like.application.faults.instance_plan import InstancePlan, outage_s_of
@@ -49,7 +50,7 @@ def test_first_faults_hit_the_leader_of_a_weak_producer_on_every_seed() -> None:
     run.seen.measured = Measurements(send_interval_s=0.3)
     for seed in range(5):
         trials = BrokerPlan(run.seen, seed=seed).first_trials()
-        slow, rejected, _, dropped, crash = faults_of(trials)
+        slow, dropped, rejected, _, crash = sorted(faults_of(trials), key=lambda fault: fault.kind)
         assert (slow.kind, rejected.requests.error, rejected.requests.client) == ("delay-responses", "NOT_ENOUGH_REPLICAS", "app")
         assert (dropped.kind, str(crash)) == ("drop-response", "kill-with-lag all 1500 ms client=app topic=orders")
         assert all(trial.is_essential for trial in trials)
@@ -81,7 +82,7 @@ def copying() -> Run:
     ],
 )
 def test_round_has_every_leadership_fault_and_awaits_the_recovery_from_each(seed: int, last_faults: list[str]) -> None:
-    trials = LeadershipPlan(copying().seen, RoundOptions(may_crash=True), seed=seed).trials()
+    trials = LeadershipPlan(copying().seen, RoundOptions(may_crash=True, has_time_limit=True), seed=seed).trials()
     faults = faults_of(trials)
     of_processes = {"drop-client-connections", "rolling-restart", "kill-undetected", "pause", "isolate"}
     of_metadata = {"flap-leader", "inject-error", "reassign", "stale-metadata", "change-port"}
@@ -90,6 +91,24 @@ def test_round_has_every_leadership_fault_and_awaits_the_recovery_from_each(seed
     assert all(trial.awaits_recovery for trial in trials)
     assert {trial.steps[0].fault.kind for trial in trials if trial.duration is Duration.UNTIL_RECOVERED} == {"kill-undetected", "pause"}
     assert [step.fault.kind for step in trials[-2].meanwhile] == ["kill-instance"]
+
+
+def test_three_seeds_begin_with_different_faults_and_omit_none() -> None:
+    run = copying()
+    run.seen.measured = Measurements(send_interval_s=0.3)
+    first_kinds = [[fault.kind for fault in faults_of(BrokerPlan(run.seen, seed=seed).first_trials())] for seed in (1, 2, 3)]
+    round_kinds = [[fault.kind for fault in faults_of(LeadershipPlan(run.seen, RoundOptions(), seed=seed).trials())] for seed in (1, 2, 3)]
+    assert [kinds[0] for kinds in first_kinds] == ["delay-responses", "drop-response", "kill"]
+    assert [kinds[0] for kinds in round_kinds] == ["flap-leader", "rolling-restart", "offline-partition"]
+    for seed_1, seed_2, seed_3 in (first_kinds, round_kinds):
+        assert sorted(seed_1) == sorted(seed_2) == sorted(seed_3)
+
+
+@pytest.mark.parametrize(("seed", "delayed_kinds"), [(1, []), (2, ["flap-leader"]), (3, ["flap-leader"])])
+def test_fault_after_an_outage_waits_until_an_exit_is_an_error_again(seed: int, delayed_kinds: list[str]) -> None:
+    trials = LeadershipPlan(copying().seen, RoundOptions(may_lose_data=True), seed=seed).trials()
+    delayed = [trial for trial in trials if trial.delay_s >= thresholds.EXIT_AFTER_OUTAGE_S]
+    assert [fault.kind for fault in faults_of(delayed)] == delayed_kinds
 
 
 def test_round_without_crashes_restarts_no_instance_and_says_so() -> None:

@@ -18,7 +18,9 @@ OUTAGES_S = (15.0, 35.0, 65.0, 130.0)
 FURTHER_OUTAGES_S = (15.0, 2.0)
 """The outages of further topics in the same run. Each also lasts until the application has had the chance to commit."""
 SLOW_S = 10.0
-"""An application that needs longer than this to start or to commit gets fewer kills, because each of them takes that long."""
+"""If an application commits less often than this, only the faults that concern its commits wait for one."""
+REPEATED_KILLS = 3
+"""The number of kills at a moment at which one kill can miss a bug by chance. A slow application gets as many as a quick one."""
 
 
 def outage_s_of(seed: int, chosen_s: float | None) -> float:
@@ -36,7 +38,6 @@ class InstancePlan:
         self._has_input = has_input
         self._outage_s = outage_s
         self._commit_interval_s = seen.measured.commit_interval_s or 0.0
-        self._starts_slowly = seen.measured.start_s > SLOW_S
         self._commits_slowly = self._commit_interval_s > SLOW_S
         self.outages = self._choose_outages()
         """The length of the outage of each topic."""
@@ -73,15 +74,14 @@ class InstancePlan:
         moments = []
         if usage.has_plain_commits:
             # The brokers cannot hold back an output that goes elsewhere, so one kill may come just when the application's buffer is empty.
-            needs_repeats = not usage.sends and not self._commits_slowly
-            moments += ["commit"] * (3 if needs_repeats else 1)
+            moments += ["commit"] * (1 if usage.sends else REPEATED_KILLS)
             moments.append("output")
         if usage.has_transactions:
             moments.append("transaction")
         if usage.consumes and not moments:
             moments.append("fetch")
         if usage.consumes:
-            moments += ["handler"] * (2 if self._starts_slowly else 3)
+            moments += ["handler"] * REPEATED_KILLS
         return [self._kill_at(moment) for moment in moments]
 
     def _random_kills(self) -> list[Trial]:

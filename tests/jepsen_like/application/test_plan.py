@@ -223,6 +223,12 @@ def test_consumer_without_an_output_to_kafka_crashes_after_several_commits() -> 
     assert moments(run).count("commit") == 1
 
 
+def test_slow_application_gets_as_many_kills_as_a_quick_one() -> None:
+    slow = consumer()
+    slow.seen.measured = Measurements(start_s=40, commit_interval_s=60)
+    assert moments(slow) == moments(consumer())
+
+
 def test_records_that_are_written_only_at_the_start_get_no_faults() -> None:
     run = Run()
     run.send(1, "a")

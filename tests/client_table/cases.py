@@ -123,9 +123,18 @@ BUGS = {
         # The transaction coordinator's broker stays down, and the producer waits for that broker.
         Bug("aiokafka-1134", "aiokafka", "0.12.0", "0.13.0", "transactional", finding="stopped-working", remaining_bug="aiokafka-1151"),
         # A connection breaks with several Produce requests in flight, and closing it deadlocks.
-        Bug("sarama-2129", "sarama", "1.31.1", "1.33.0", "pipelined"),
+        # That version also panics after a rejected request, which does not count.
+        Bug("sarama-2129", "sarama", "1.31.1", "1.33.0", "pipelined", finding="stopped-working"),
         # The follower from which the consumer fetches restarts.
-        Bug("sarama-2090", "sarama", "1.30.1", "1.31.0", "rack", finding="stopped-working", remaining_bug="sarama-2129"),
+        Bug(
+            "sarama-2090",
+            "sarama",
+            "1.30.1",
+            "1.31.0",
+            "rack",
+            finding="stopped-working",
+            remaining_bug="the producer panics when it retries with further requests in flight, on Apache Kafka too",
+        ),
         # A coordinator dies, and a transactional client keeps connecting to its cached address.
         Bug(
             "franz-go-239",
@@ -150,7 +159,7 @@ BUGS = {
             "1.10.0",
             "1.11.0",
             finding="stopped-working",
-            remaining_bug="a send to a topic without leaders reports success and loses its records",
+            remaining_bug="a retry skips a new leader that has responded for another partition, and so loses records, on Apache Kafka too",
         ),
         # A consumer that uses assign and commitAsync loses its coordinator, and never commits again.
         Bug("java-13563", "java", "3.1.0", "3.2.0", "assign"),

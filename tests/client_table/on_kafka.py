@@ -54,7 +54,8 @@ from tests.jepsen_like.buggy_services.runner import MissingToolchain
 PARTITIONS = 3
 KEYS = 12
 GROUP = "copy"
-INPUT_INTERVAL_S = 0.05
+INPUT_INTERVAL_S = 0.01
+"""At this rate, a batch of the service spans several partitions, which some bugs need."""
 POLL_S = 0.5
 REQUEST_TIMEOUT_S = 5
 REREAD_S = 30.0

@@ -17,7 +17,7 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.connect.sink.SinkRecord;
 import org.apache.kafka.connect.sink.SinkTask;
 
-/** Collects records in memory, and writes them to a new file every five seconds. */
+/** Collects records in memory, and writes them to a new file every seven seconds. */
 public class ArchiveTask extends SinkTask {
     private static final boolean MISTAKE = "1".equals(System.getenv("MISTAKE"));
 
@@ -34,7 +34,9 @@ public class ArchiveTask extends SinkTask {
     @Override
     public void start(Map<String, String> config) {
         directory = Path.of(config.get(ArchiveConnector.DIRECTORY));
-        timer.scheduleWithFixedDelay(this::writeFile, 5, 5, TimeUnit.SECONDS);
+        // With a period that divides the commit interval, a write would follow each
+        // commit at once, and would usually hide the mistake.
+        timer.scheduleWithFixedDelay(this::writeFile, 7, 7, TimeUnit.SECONDS);
     }
 
     @Override

@@ -75,7 +75,7 @@ def test_invalid_name_is_rejected(name: str, complaint: str) -> None:
 
 
 def test_summary_counts_bugs_by_seed_and_lists_unexpected_outcomes() -> None:
-    first, second = BUGS["sarama-2129"], BUGS["java-13563"]
+    first, second = BUGS["kafka-python-3106"], BUGS["java-13563"]
     outcomes = [
         outcome(first.buggy, 1, "passed"),
         outcome(first.buggy, 2, "failed"),

@@ -152,7 +152,7 @@ class Search:
                     self._skipping_reason = reason
                     return
                 if trial.delay_s:
-                    self._watch.sleep(trial.delay_s, doing="waiting whether the outage makes the application exit")
+                    self._watch.sleep(trial.delay_s, doing="waiting to see whether the outage makes the application exit")
                 self._runner.run(trial)
             if not self._application.has_time_limit:
                 return

@@ -20,7 +20,7 @@ FURTHER_OUTAGES_S = (15.0, 2.0)
 SLOW_S = 10.0
 """If an application commits less often than this, only the faults that concern its commits wait for one."""
 REPEATED_KILLS = 3
-"""The number of kills at a moment at which one kill can miss a bug by chance. A slow application gets as many as a quick one."""
+"""The number of kills at a moment at which one kill can miss a bug. A slow application gets as many as a quick one."""
 
 
 def outage_s_of(seed: int, chosen_s: float | None) -> float:

@@ -97,8 +97,7 @@ class Feeder:
         """Drops what is not sent yet, and waits for the thread."""
         self._wants_to_close = True
         self._wake_up.set()
-        if self._thread.is_alive():
-            self._thread.join()
+        self._thread.join()
 
     # --- the thread
 

@@ -98,6 +98,7 @@ def test_three_seeds_begin_with_different_faults_and_omit_none() -> None:
     run.seen.measured = Measurements(send_interval_s=0.3)
     first_kinds = [[fault.kind for fault in faults_of(BrokerPlan(run.seen, seed=seed).first_trials())] for seed in (1, 2, 3)]
     round_kinds = [[fault.kind for fault in faults_of(LeadershipPlan(run.seen, RoundOptions(), seed=seed).trials())] for seed in (1, 2, 3)]
+    assert first_kinds[0] == ["delay-responses", "inject-error", "inject-error", "drop-response", "kill-with-lag", "kill"]
     assert [kinds[0] for kinds in first_kinds] == ["delay-responses", "drop-response", "kill"]
     assert [kinds[0] for kinds in round_kinds] == ["flap-leader", "rolling-restart", "offline-partition"]
     for seed_1, seed_2, seed_3 in (first_kinds, round_kinds):

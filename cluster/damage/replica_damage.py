@@ -17,7 +17,8 @@ _FIRST_EVENT = b"] started epoch="
 """Each process logs this once, before it opens its partition logs."""
 _EVENTS = {
     "incomplete or recreated": re.compile(rb"\] log-incomplete topic=(\S+) partition=(\d+)"),
-    "repaired from another replica": re.compile(rb"\] log-patched topic=(\S+) partition=(\d+)"),
+    "repaired from another replica": re.compile(rb"\] log-truncated partition=(\S+)-(\d+) .* reason=damaged\b(?!-)"),
+    "partly set aside as a stray log": re.compile(rb"\] records-set-aside directory=.*/(\S+)-(\d+)'? new_name="),
     "set aside as a stray log": re.compile(rb"\] log-marked-stray directory=.*/(\S+)-(\d+)'? new_name="),
 }
 

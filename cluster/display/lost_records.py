@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from raftkafka.base.advice import own_name
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
@@ -15,12 +15,15 @@ from raftkafka.cluster.view import ClusterView, PartitionView
 from raftkafka.controller.unclean_recovery import best_logs, known_end_offset
 from raftkafka.metadata.control_messages import LogReport
 from raftkafka.protocol.messages.describe_failures import NotableLog
-from raftkafka.storage.damage.holes import Availability
 from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC
 
 Logs = Mapping[PartitionKey, Mapping[int, NotableLog]]
 """The damaged logs and those without a leader, by partition and node."""
 
+_REUSED_OFFSETS = (
+    "An unclean election continues without the missing records. New records then reuse their offsets, and you must restart the\n"
+    "idempotent producers that wrote them. It would lose:"
+)
 _OPEN_TRANSACTIONS = (
     "An open transaction whose marker is lost blocks read_committed consumers, and the next commit or abort of its producer decides it\n"
     "again. To abort it instead, run `kafka-transactions abort --topic TOPIC --partition N --start-offset OFFSET` after the election."
@@ -45,21 +48,34 @@ def holes_report(view: ClusterView, logs: Logs, *, everything: bool) -> str:
     """Names the offsets that a replica cannot read, and says what happens to them. Returns an empty string if there are none."""
     lines = []
     for partition in view.partitions:
-        by_node = logs.get(partition.key, {})
-        sentences = [_holes_sentence(view, partition, node_id, log) for node_id, log in by_node.items() if log.holes]
-        lines += [f"warning: {partition.id}: {sentence}" for sentence in dict.fromkeys(sentences)]
+        damaged = {node_id: log for node_id, log in logs.get(partition.key, {}).items() if log.holes}
+        lines += [f"warning: {partition.id}: node {node_id} cannot read {_holes(log)}." for node_id, log in damaged.items()]
+        if damaged and partition.leader_id >= 0:
+            lines[-1] += f" {_prospect(view, partition, damaged)}"
     return "\n".join(_bounded(lines, everything=everything))
 
 
-def _holes_sentence(view: ClusterView, partition: PartitionView, node_id: int, log: NotableLog) -> str:
+def _holes(log: NotableLog) -> str:
     ranges = listed([_offsets(hole.start_offset, hole.end_offset) for hole in log.holes])
-    offsets = f"{_noun(sum(hole.end_offset - hole.start_offset for hole in log.holes))} {ranges}"
-    if log.availability == Availability.LOST:
-        return f"no replica can read {offsets}, so consumers skip those records. To get them back, restore the files on a stopped node."
-    if log.availability == Availability.UNKNOWN:
-        return f"node {node_id} cannot read {offsets}, and is fetching those records from the other replicas."
-    absent = [replica for replica in partition.replicas if replica not in view.live or replica in partition.offline]
-    return f"node {node_id} cannot read {offsets}. It fetches those records when {_any_of(absent)} returns."
+    return f"{_noun(sum(hole.end_offset - hole.start_offset for hole in log.holes))} {ranges}"
+
+
+def _prospect(view: ClusterView, partition: PartitionView, damaged: Collection[int]) -> str:
+    """Says what happens to the damaged replicas of a partition that has a leader."""
+    if partition.leader_id not in damaged:
+        return f"The records are fetched again from the leader, node {partition.leader_id}."
+    if catching_up := [node_id for node_id in _live_replicas(partition, view) if node_id not in damaged]:
+        return f"The leader is damaged. If {_any_of(catching_up)} has those records, it takes over once it is in sync."
+    if absent := [node_id for node_id in partition.replicas if node_id not in damaged]:
+        return f"No intact replica is running. Start {_any_of(absent)}, which may have those records."
+    return "No replica is intact. If you have the files, stop a node, put them back and start it."
+
+
+def _lost_by_consent(partition: PartitionView, view: ClusterView, logs: Logs) -> NotableLog | None:
+    """Returns the leader's log if it is damaged, and every other live replica is too."""
+    by_node = logs.get(partition.key, {})
+    is_any_intact = any(node_id not in by_node or not by_node[node_id].holes for node_id in _live_replicas(partition, view))
+    return None if is_any_intact else by_node.get(partition.leader_id)
 
 
 def awaits_consent(partition: PartitionView, view: ClusterView, logs: Logs) -> bool:
@@ -93,27 +109,29 @@ def consent_report(view: ClusterView, logs: Logs, *, everything: bool) -> str:
 
 
 def unclean_election_report(layout: ClusterLayout, view: ClusterView, logs: Logs, *, everything: bool) -> str:
-    """Gives the command that elects leaders for the offline partitions now, and what it loses. It is empty if no replica is running."""
+    """Gives the command that continues the partitions without an intact leader, and what it loses. It is empty if there is none."""
     offline = [partition for partition in view.partitions if partition.leader_id < 0]
     electable = [partition for partition in offline if _live_replicas(partition, view)]
-    if not electable:
+    damaged = {partition: log for partition in view.partitions if (log := _lost_by_consent(partition, view, logs)) is not None}
+    concerned = [*electable, *damaged]
+    if not concerned:
         return ""
     words = ["leader-election", "--bootstrap-server", ",".join(node.address for node in layout.nodes if node.node_id in view.live)]
     if credentials := admin_properties_file(layout.directory):
         words += ["--command-config", credentials]
     words += ["--election-type", "unclean"]
-    if len(electable) == 1:
-        words += ["--topic", electable[0].topic, "--partition", str(electable[0].partition)]
+    if len(concerned) == 1:
+        words += ["--topic", concerned[0].topic, "--partition", str(concerned[0].partition)]
     else:
         words.append("--all-topic-partitions")
     losses = [f"- {partition.id}: {_loss(partition, view, logs)}" for partition in electable]
+    losses += [f"- {partition.id}: {_holes(log)}, which consumers then skip." for partition, log in damaged.items()]
     return "\n".join(
         [
-            "An unclean election continues without the missing records. New records then reuse their offsets, and you must restart the",
-            "idempotent producers that wrote them. It would lose:",
+            _REUSED_OFFSETS if electable else "An unclean election gives up the records that a damaged leader cannot read. It would lose:",
             *_bounded(losses, everything=everything),
             *([_OPEN_TRANSACTIONS] if any(_open_transactions(partition, view, logs) for partition in electable) else []),
-            *([_COORDINATOR_LOSS] if any(partition.topic == TRANSACTIONS_TOPIC for partition in electable) else []),
+            *([_COORDINATOR_LOSS] if any(partition.topic == TRANSACTIONS_TOPIC for partition in concerned) else []),
             "To accept that loss, run:",
             f"  {own_name()} {shlex.join(words)}",
         ]

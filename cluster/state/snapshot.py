@@ -19,7 +19,7 @@ from raftkafka.cluster.state.nodes import Network, NodeHealth, NodeSnapshot, nod
 from raftkafka.cluster.state.partitions import Circumstances, PartitionSnapshot, Replication, derive_replication
 from raftkafka.cluster.state.reports import FolderFindings, NodeReport
 from raftkafka.cluster.view import NO_QUORUM, ClusterView, PartitionView, QuorumView
-from raftkafka.storage.damage.holes import Availability
+from raftkafka.protocol.messages.describe_failures import HOLES_ARE_SERVED
 
 _NO_FINDINGS = FolderFindings()
 
@@ -82,9 +82,9 @@ class Snapshot:
 
     @property
     def is_repairing_logs(self) -> bool:
-        """Whether a replica cannot read records that another replica may have."""
+        """Whether a damaged replica waits for an intact one."""
         views = [node.report.responses.view for node in self.nodes]
-        return any(log.holes and log.availability != Availability.LOST for view in views if view is not None for log in view.logs)
+        return any(log.holes and log.availability != HOLES_ARE_SERVED for view in views if view is not None for log in view.logs)
 
     @property
     def has_ongoing_faults(self) -> bool:

@@ -46,9 +46,9 @@ from raftkafka.broker.quorum.control_frames import ControlMessage, ControlReply,
 from raftkafka.broker.quorum.control_links import Received
 from raftkafka.broker.quorum.metadata_publisher import MetadataEffect, MetadataPublisher
 from raftkafka.broker.quota.muted_connections import MutedConnections
+from raftkafka.broker.replicas.damage_watch import DamageWatch
 from raftkafka.broker.replicas.fetch_links import LINK_PREFIX as FETCH_LINK_PREFIX
 from raftkafka.broker.replicas.fetch_links import FetchLinks
-from raftkafka.broker.replicas.repairs import LogRepairs
 from raftkafka.broker.replicas.replica_bridge import ReplicaBridge
 from raftkafka.broker.requests.early_requests import EarlyRequests
 from raftkafka.broker.requests.held_requests import HeldRequests
@@ -149,8 +149,6 @@ class BrokerNode:
         )
         self._fetch_links = FetchLinks(self._components.replicas, node_id=config.node_id, emit=self._effects.append)
         self._replication = ReplicaBridge(self._components, self._fetch_links, emit=self._effects.append)
-        components = self._components
-        self._repairs = LogRepairs(components.services, peers=components.peers, scheduler=components.scheduler, emit=self._effects.append)
         self._shutdown = Shutdown(self._components, self._effects.append)
         self._log_queue: OrderedEffectQueue[ObservedEvent] = OrderedEffectQueue()
         self._list = ComponentList(self._list_components())
@@ -195,7 +193,7 @@ class BrokerNode:
             Component(wall_clock_timers_of(components.transactions), drain=components.transactions.drain),
             Component(process_pending=with_instant(self._transactions.process_pending), stage=Stage.COORDINATORS),
             Component(wall_clock_timers_of(self._share), with_instant(self._share.process_pending), stage=Stage.COORDINATORS),
-            Component(timers_of(self._repairs), self._repairs.process_pending, stage=Stage.COORDINATORS),
+            Component(process_pending=DamageWatch(components).process_pending, stage=Stage.COORDINATORS),
             Component(timers_of(components.peers)),
             Component(timers_of(self._muted)),
             Component(wall_clock_timers_of(components.authenticator)),

@@ -27,6 +27,7 @@ from raftkafka.base.rules import Rule
 from raftkafka.base.texts import phrase
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.correlated_failures import decide_correlated_failure
+from raftkafka.controller.damage_control import decide_damage_marks
 from raftkafka.controller.decision import Decision
 from raftkafka.controller.directory_control import decide_failed_directories
 from raftkafka.controller.leader_changes import changes_with, changes_without, observe_changes
@@ -146,17 +147,19 @@ def decide_heartbeat(
     broker = image.brokers[request.node_id]
     if request.logs:
         recovery = decide_log_reports(image, request, logs, settings)
-        after = image.apply(recovery.records, image.offset, image.epoch)[0] if recovery.records else image
+        after = _image_after(image, recovery)
+        marks = decide_damage_marks(after, request, settings)
+        after = _image_after(after, marks)
         raised = decide_raised_epochs(after, request)
-        after = after.apply(raised.records, image.offset, image.epoch)[0] if raised.records else after
-        rest = decide_heartbeat(after, attrs.evolve(request, logs=()), sessions, logs, settings, now_ms)
+        rest = decide_heartbeat(_image_after(after, raised), attrs.evolve(request, logs=()), sessions, logs, settings, now_ms)
         incomplete = observe_incomplete_logs(image, request) if broker.fenced and not rest.reply.is_fenced else []
-        records = [*recovery.records, *raised.records, *rest.records]
-        return attrs.evolve(rest, records=records, observed=[*incomplete, *recovery.observed, *raised.observed, *rest.observed])
+        records = [*recovery.records, *marks.records, *raised.records, *rest.records]
+        events = [*incomplete, *recovery.observed, *marks.observed, *raised.observed, *rest.observed]
+        return attrs.evolve(rest, records=records, observed=events)
     if request.offline_directories:
         failed = decide_failed_directories(image, broker, request.offline_directories, settings)
         if failed.records:
-            after, _ = image.apply(failed.records, image.offset, image.epoch)
+            after = _image_after(image, failed)
             rest = decide_heartbeat(after, attrs.evolve(request, offline_directories=()), sessions, logs, settings, now_ms)
             return attrs.evolve(rest, records=[*failed.records, *rest.records], observed=[*failed.observed, *rest.observed])
     caught_up = request.applied_offset >= broker.broker_epoch
@@ -170,6 +173,10 @@ def decide_heartbeat(
         fence = decide_fence(image, request.node_id, settings, why=phrase("reasons.asked-to-be-fenced"))
         return Decision(reply=BrokerHeartbeatReply(is_caught_up=caught_up, is_fenced=True), records=fence.records, observed=fence.observed)
     return Decision(reply=BrokerHeartbeatReply(is_caught_up=caught_up, is_fenced=False))
+
+
+def _image_after(image: MetadataImage, decision: Decision) -> MetadataImage:
+    return image.apply(decision.records, image.offset, image.epoch)[0] if decision.records else image
 
 
 def _has_unconfirmed_brokers(image: MetadataImage, broker: BrokerRegistration, sessions: BrokerSessions) -> bool:

@@ -2,7 +2,8 @@
 
 `change_partition` applies these rules in order:
 1. A reassignment completes when all target replicas are in the ISR. The replicas being removed then leave the replica list and the ISR.
-   Every remaining replica has all committed records, so durability is not reduced.
+   Every remaining replica has all committed records, so durability is not reduced. It does not complete while a member of the ISR is
+   damaged, because the replicas being removed may have records that the others cannot read.
 2. ELR (KIP-966): if the ISR is smaller than the effective `min.insync.replicas`, members that leave it become *eligible leader replicas*.
    The high watermark cannot advance in that state, so they have all committed records. A replica that restarts after an unclean shutdown
    loses its eligibility. The ELR is cleared when the ISR reaches the minimum size again.
@@ -17,6 +18,7 @@
 4. A leader elected from the ELR becomes the only ISR member. So does an unclean or last known leader, which also starts as RECOVERING.
 5. A leader change, including a change to no leader, bumps the leader epoch. So does removing a replica. An ISR shrink alone does not
    (KAFKA-15021).
+6. Before and after the other rules, the damaged replicas leave the ISR and the ELR if the ISR has an intact member that can lead.
 
 Sources: KIP-497, KIP-704, KIP-966; Vanlightly's specification of Kafka's replication, 6.5.4.
 """
@@ -62,6 +64,7 @@ class PartitionTarget:
     """A replica whose log is known to be damaged, or could not be proven complete."""
     best_log: NodeId | None = None
     """The replica that has won the comparison of logs."""
+    bumps_leader_epoch: bool = False
 
 
 def change_partition(
@@ -77,13 +80,15 @@ def change_partition(
 ) -> PartitionChangeRecord | None:
     """Returns the record that moves the partition to the target state and elects its leader, or None if nothing changes."""
     change = _Change.begin(partition, target, disabled_rules)
+    change.remove_damaged(may_lead)
     change.complete_reassignment()
     change.update_elr(min_isr, target.unclean_shutdown)
     change.skip_empty_last_known_leader(target.emptied)
     change.update_last_known_elr(target)
     change.elect(election, may_lead, decisions)
+    change.remove_damaged(may_lead)
     change.clear_elr_at_min_isr(min_isr)
-    return change.to_record(key)
+    return change.to_record(key, bumps_leader_epoch=target.bumps_leader_epoch)
 
 
 @attrs.define(eq=False, kw_only=True)
@@ -118,9 +123,18 @@ class _Change:
             disabled_rules=disabled_rules,
         )
 
+    def remove_damaged(self, may_lead: Callable[[NodeId], bool]) -> None:
+        """Removes the damaged replicas from the ISR and the ELR, if an intact member of the ISR can lead (rule 6)."""
+        damaged = self.old.damaged
+        if damaged and any(member not in damaged and may_lead(member) for member in self.isr):
+            self.isr = tuple(member for member in self.isr if member not in damaged)
+            self.elr = tuple(member for member in self.elr if member not in damaged)
+
     def complete_reassignment(self) -> None:
         """Completes the reassignment if all target replicas are in the ISR (rule 1)."""
         if not self.removing and not self.adding:
+            return
+        if self.removing and any(member in self.old.damaged for member in self.isr):
             return
         staying = tuple(replica for replica in self.replicas if replica not in self.removing)
         isr = tuple(replica for replica in self.isr if replica not in self.removing)
@@ -201,12 +215,12 @@ class _Change:
                     return replica, True
         return NO_NODE, False
 
-    def to_record(self, key: PartitionKey) -> PartitionChangeRecord | None:
+    def to_record(self, key: PartitionKey, *, bumps_leader_epoch: bool) -> PartitionChangeRecord | None:
         """Returns a record with the fields that differ from the old state. Setting `leader` bumps the leader epoch (rule 5)."""
         old = self.old
         unsafe_keep_epoch = Rule.BUMP_EPOCH_ON_REMOVAL in self.disabled_rules
         removes = not set(self.replicas).issuperset(old.replicas) and not unsafe_keep_epoch
-        changes_leader = self.leader != old.leader or removes
+        changes_leader = self.leader != old.leader or removes or bumps_leader_epoch
         changes_state = self.recovery_state != old.leader_recovery_state
         isr, elr = _unless_equal(self.isr, old.isr), _unless_equal(self.elr, old.elr)
         last_known_elr = _unless_equal(self.last_known_elr, old.last_known_elr)

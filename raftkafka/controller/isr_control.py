@@ -86,7 +86,7 @@ def _decide_one(
     changed = partition.changed_by(change)
     result = _result(item, changed)
     if change.leader != NO_LEADER_CHANGE:
-        # The proposal completed a reassignment, which changed the leader or the leader epoch. The sender must wait for the new metadata.
+        # The proposal completed a reassignment, or gave a damaged leader an intact follower. The sender must wait for the new metadata.
         moved = changed.leader != sender
         result = attrs.evolve(result, error=ErrorCode.NEW_LEADER_ELECTED if moved else ErrorCode.FENCED_LEADER_EPOCH)
     return result, change
@@ -147,6 +147,7 @@ def _validate_isr(
         broker = image.brokers.get(node_id)
         if broker is not None and not broker.has_online(partition.directory(node_id)):
             ineligible.append(f"{node_id} (its log directory has failed)")
+    ineligible += [f"{node_id} (damaged)" for node_id in members if node_id not in partition.isr and partition.must_refetch(node_id)]
     if ineligible:
         raise ApiError(ErrorCode.INELIGIBLE_REPLICA, ", ".join(ineligible))
 

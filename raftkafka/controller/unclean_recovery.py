@@ -63,27 +63,18 @@ def _candidates(image: MetadataImage, partition: PartitionRegistration) -> list[
 
 
 def decide_log_reports(image: MetadataImage, request: BrokerHeartbeat, reports: LogReports, settings: BrokerSettings) -> Decision:
-    """Starts an unclean recovery where the sender's log is incomplete, and elects a leader where all candidates have reported. Moves a
-    leadership that the sender must hand over.
-    """
+    """Starts an unclean recovery where the sender's log is incomplete, and elects a leader where all candidates have reported."""
     policy = TopicPolicy(image, settings)
     live = active_brokers(image)
     changes: list[PartitionChangeRecord] = []
     events: list[ObservedEvent] = []
     for key, report in {PartitionKey(each.topic_id, each.partition): each for each in request.logs}.items():
         partition = image.partition(key)
-        if partition is None:
+        if partition is None or partition.leader != NO_NODE:
             continue
         topic = image.topics.by_id[key.topic_id].name
         can_lead = may_lead(image, partition, live)
-        election = Election.ONLINE
-        if partition.leader != NO_NODE:
-            is_current_leader = (partition.leader, partition.leader_epoch) == (request.node_id, report.leader_epoch)
-            successor = next((member for member in partition.isr if member != partition.leader and can_lead(member)), None)
-            if not report.must_hand_over or not is_current_leader or successor is None:
-                continue
-            target, election = PartitionTarget(wanted_leader=successor), Election.PREFERRED
-        elif partition.awaits_log_comparison:
+        if partition.awaits_log_comparison:
             candidates = reports.current(image, key, partition)
             winner = next(filter(can_lead, best_logs(candidates)), None)
             if winner is None or len(candidates) < len(_candidates(image, partition)):
@@ -102,7 +93,7 @@ def decide_log_reports(image: MetadataImage, request: BrokerHeartbeat, reports: 
             partition,
             target,
             min_isr=policy.min_isr(topic, len(partition.replicas)),
-            election=election,
+            election=Election.ONLINE,
             may_lead=can_lead,
             decisions=settings.decisions,
             disabled_rules=settings.disabled_rules,

@@ -66,7 +66,7 @@ class PartitionTraffic:
 
 @attrs.frozen(kw_only=True)
 class LogReport:
-    """Describes a replica's log for an unclean recovery (KIP-966). The fields after `leader_epoch` are valid only if it is not -1."""
+    """Describes a replica's log to the controller. The fields after `leader_epoch` are valid only if it is not -1."""
 
     topic_id: TopicId
     partition: int
@@ -85,7 +85,9 @@ class LogReport:
     unreadable_count: int = 0
     """The number of offsets between the start and the end that the log cannot read."""
     must_hand_over: bool = False
-    """Whether the replica leads, and cannot read records that it has appended but not yet committed."""
+    """Only release 0.6.0 sets it, and it has no effect."""
+    is_damaged: bool = False
+    """Whether the log has a hole whose loss no operator has accepted."""
 
 
 @attrs.frozen(kw_only=True)
@@ -115,7 +117,7 @@ class BrokerHeartbeat:
     idle_delay_ms: int = 0
     """How much later than usual the next heartbeat may follow, because the cluster is idle."""
     logs: tuple[LogReport, ...] = ()
-    """The logs that are incomplete, those that an election waits for, and those whose leadership must move."""
+    """The logs that are incomplete, damaged or marked as damaged, and those that an election waits for."""
 
 
 @attrs.frozen(kw_only=True)

@@ -30,6 +30,7 @@ from raftkafka.metadata.acls import AclsImage, AclsReplay
 from raftkafka.metadata.brokers import BrokerRegistration, BrokersReplay, Endpoint
 from raftkafka.metadata.client_quotas import ClientQuotasImage, ClientQuotasReplay
 from raftkafka.metadata.configs import ConfigResource, ConfigsImage, ConfigsReplay, ResourceType
+from raftkafka.metadata.damage_marks import DAMAGE_RESOURCE_TYPE
 from raftkafka.metadata.records import (
     AclRecord,
     BrokerDirectoriesRecord,
@@ -162,6 +163,8 @@ class ImageReplay:
                 self._brokers.change(record)
             case BrokerDirectoriesRecord():
                 self._brokers.change_directories(record)
+            case ConfigRecord() if record.resource_type == DAMAGE_RESOURCE_TYPE:
+                self._topics.set_mark(record)
             case ConfigRecord():
                 self._configs.set(record)
             case FeatureLevelRecord():
@@ -269,13 +272,15 @@ def records_of(image: MetadataImage) -> Iterator[Record]:
     for topic in image.topics.by_id.values():
         yield TopicRecord(name=topic.name, topic_id=topic.topic_id)
         for index, partition in topic.partitions.items():
-            yield partition.to_record(PartitionKey(topic.topic_id, index))
+            key = PartitionKey(topic.topic_id, index)
+            yield partition.to_record(key)
+            yield from partition.mark_records(key)
     for (resource_type, resource_name), configs in image.configs.by_resource.items():
         for name, value in configs.items():
             yield ConfigRecord(resource_type=resource_type, resource_name=resource_name, name=name, value=value)
     for entity, quotas in image.quotas.by_entity.items():
-        for key, quota in quotas.items():
-            yield ClientQuotaRecord(entity=entity, key=key, value=quota)
+        for name, quota in quotas.items():
+            yield ClientQuotaRecord(entity=entity, key=name, value=quota)
     for acl in image.acls.rules:
         yield AclRecord(acl=acl)
     for user, secrets in image.scram.users.items():

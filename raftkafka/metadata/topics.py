@@ -15,9 +15,11 @@ from collections.abc import Iterator, Mapping
 import attrs
 
 from raftkafka.base.ids import NO_DIRECTORY_ID, DirectoryId, NodeId, PartitionKey, TopicId
+from raftkafka.metadata.damage_marks import Mark, mark_record, read_mark
 from raftkafka.metadata.records import (
     NO_LEADER_CHANGE,
     NO_STATE_CHANGE,
+    ConfigRecord,
     PartitionChangeRecord,
     PartitionRecord,
     RemoveTopicRecord,
@@ -48,6 +50,28 @@ class PartitionRegistration:
     """The log directory of each replica, in the order of `replicas`. Empty if no broker has reported one, as with
     single-directory brokers.
     """
+    marks: tuple[tuple[NodeId, Mark], ...] = ()
+    """The marks of the damaged replicas, ordered by node id (`damage_marks.py`)."""
+
+    @property
+    def damaged(self) -> tuple[NodeId, ...]:
+        """The replicas that cannot read some of their records."""
+        return tuple(node_id for node_id, _ in self.marks) if self.marks else ()
+
+    def must_refetch(self, node_id: NodeId) -> bool:
+        """Returns whether a replica cannot join the ISR, because it is damaged and the leader is not."""
+        return node_id in self.damaged and self.leader not in self.damaged
+
+    def with_mark(self, node_id: NodeId, mark: Mark | None) -> PartitionRegistration:
+        """Returns this partition with another mark for one replica. None removes the mark."""
+        marks = [each for each in self.marks if each[0] != node_id]
+        if mark is not None and node_id in self.replicas:
+            marks.append((node_id, mark))
+        return attrs.evolve(self, marks=tuple(sorted(marks)))
+
+    def mark_records(self, key: PartitionKey) -> list[ConfigRecord]:
+        """Returns the records that recreate the marks in a snapshot."""
+        return [mark_record(key, node_id, mark) for node_id, mark in self.marks]
 
     @property
     def staying_replicas(self) -> tuple[NodeId, ...]:
@@ -73,7 +97,7 @@ class PartitionRegistration:
         return self.directories[self.replicas.index(node_id)]
 
     @classmethod
-    def from_record(cls, record: PartitionRecord) -> PartitionRegistration:
+    def from_record(cls, record: PartitionRecord, marks: tuple[tuple[NodeId, Mark], ...] = ()) -> PartitionRegistration:
         return cls(
             replicas=record.replicas,
             isr=record.replicas if record.isr == record.replicas else record.isr,
@@ -86,6 +110,7 @@ class PartitionRegistration:
             removing_replicas=record.removing_replicas,
             adding_replicas=record.adding_replicas,
             directories=record.directories,
+            marks=marks,
         )
 
     def to_record(self, key: PartitionKey) -> PartitionRecord:
@@ -123,6 +148,7 @@ class PartitionRegistration:
             removing_replicas=self.removing_replicas if record.removing_replicas is None else record.removing_replicas,
             adding_replicas=self.adding_replicas if record.adding_replicas is None else record.adding_replicas,
             directories=self._directories_after(record),
+            marks=self.marks if record.replicas is None else tuple(each for each in self.marks if each[0] in record.replicas),
         )
 
     def _directories_after(self, record: PartitionChangeRecord) -> tuple[DirectoryId, ...]:
@@ -191,13 +217,24 @@ class TopicsReplay:
         return self._base.by_id[topic_id].name
 
     def add_partition(self, record: PartitionRecord) -> None:
-        self._touch(record.topic_id)[record.partition] = PartitionRegistration.from_record(record)
+        partitions = self._touch(record.topic_id)
+        old = partitions.get(record.partition)
+        partitions[record.partition] = PartitionRegistration.from_record(record, () if old is None else old.marks)
         self.changed_partitions[PartitionKey(record.topic_id, record.partition)] = None
 
     def change_partition(self, record: PartitionChangeRecord) -> None:
         partitions = self._touch(record.topic_id)
         partitions[record.partition] = partitions[record.partition].changed_by(record)
         self.changed_partitions[PartitionKey(record.topic_id, record.partition)] = None
+
+    def set_mark(self, record: ConfigRecord) -> None:
+        """Sets or removes the mark of a damaged replica. The snapshot of an earlier release may still have the marks of a deleted topic."""
+        key, node_id, mark = read_mark(record)
+        is_known = key.topic_id in self._base.by_id and key.topic_id not in self.removed
+        if is_known or key.topic_id in self.created:
+            partitions = self._touch(key.topic_id)
+            partitions[key.partition] = partitions[key.partition].with_mark(node_id, mark)
+            self.changed_partitions[key] = None
 
     def _touch(self, topic_id: TopicId) -> dict[int, PartitionRegistration]:
         partitions = self._partitions.get(topic_id)

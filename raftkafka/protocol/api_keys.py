@@ -82,7 +82,6 @@ class ApiKey(enum.IntEnum):
     BALANCE_CLUSTER = 10_001
     DESCRIBE_FAILURES = 10_002
     # Do not reuse 10_003: nodes of 0.3.0 still send it, for an API that has been removed.
-    READ_REPLICA = 10_004
 
     def __repr__(self) -> str:
         """Returns the number, so that logs and traces print a key in the same way wherever it came from."""

@@ -132,7 +132,6 @@ _DECLARED = (
     Api(ApiKey.DELETE_SHARE_GROUP_OFFSETS, "DeleteShareGroupOffsets", 0, 0, 0),
     Api(ApiKey.BALANCE_CLUSTER, "BalanceCluster", 0, 0, 0),
     Api(ApiKey.DESCRIBE_FAILURES, "DescribeFailures", 0, 0, 0),
-    Api(ApiKey.READ_REPLICA, "ReadReplica", 0, 0, 0),
 )
 
 FIRST_PRIVATE_KEY = 10_000

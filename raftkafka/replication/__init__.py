@@ -21,6 +21,7 @@ The other modules, by subject:
 - Wiring: `replica_manager` (the entry point), `replicas` (shared state), `values`, `ports`, `deadlines`.
 - Fetch sessions and long polling: `fetch_service` and `fetch_context` on the leader, `fetcher` on the follower.
 - ISR changes and failure detection: `isr_proposals`, `silent_followers`, `unreachable_brokers`.
+- Damaged logs: `damaged_reads` on the leader, `refetch` on the follower.
 - Idempotence and transactions: `sequence_gaps`, `transactional_produce`, `markers`.
 - Other requests: `offset_queries`, `delete_records`, `preferred_replica`.
 - Throttling and load reports: `throttle`, `follower_throttle`, `traffic`.

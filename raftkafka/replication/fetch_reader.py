@@ -10,7 +10,7 @@ Rules
   because a new leader may have more.
 - A follower serves consumers up to its own high watermark (KIP-392). Above it the response is OFFSET_NOT_AVAILABLE, because the leader may
   have more.
-- A leader with a hole (`storage/damage/`) lets no follower truncate records that could fill it.
+- A follower gets the leader's `deleted_end_offset` as the log start offset, so that it keeps the records that only the leader has lost.
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ from __future__ import annotations
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_TOPIC_ID, NodeId, PartitionKey, TopicId
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchPartitionResult
+from raftkafka.replication.damaged_reads import describe_hole, read_for_consumer
 from raftkafka.replication.fetch_context import FetchContext, FetchedPartition
 from raftkafka.replication.partition import NO_REPLICA, Leader, Partition
 from raftkafka.replication.preferred_replica import preferred_read_replica
 from raftkafka.replication.replicas import LEADER_HINT_ERRORS, Replicas
-from raftkafka.storage.damage.holes import Availability
 
 READ_COMMITTED = 1
 SESSION_EXPIRED = "this broker's session with the controller has expired, so another broker may be the leader"
@@ -53,12 +53,13 @@ def record_follower_progress(replicas: Replicas, fetched: FetchedPartition, now_
         if leader is None or (not replicas.unsafe_ignore_divergence and diverging_epoch(partition, context, requested) is not None):
             return None
         _check_bounds(partition, requested.fetch_offset)
+        if requested.log_start_offset == NO_REPLICA:  # Such a fetch must not count, even if the replica has been added again since.
+            partition.log.verify_batch(requested.fetch_offset)
+            return None
     except ApiError:
         return None
     progress = leader.followers.get(NodeId(context.replica_id))
-    # A former leader whose replica was removed fetches only to learn the outcome of its appends, and then deletes its log. Its fetch must
-    # not count even if the replica has been added again since.
-    if progress is None or requested.log_start_offset == NO_REPLICA:
+    if progress is None:
         return None
     # The follower has restarted since it sent this fetch, and may have lost the records that it reports.
     if 0 <= context.replica_epoch < progress.broker_epoch:
@@ -83,7 +84,7 @@ def has_whole_log(fetched: FetchedPartition) -> bool:
     return (
         partition is not None
         and requested.fetch_offset == partition.log.log_end_offset
-        and requested.log_start_offset >= partition.log.log_start_offset
+        and requested.log_start_offset >= partition.log.deleted_end_offset
     )
 
 
@@ -123,10 +124,8 @@ def _read(
     if diverging is None:
         _check_bounds(partition, offset)
     result.high_watermark = high_watermark
-    result.log_start_offset = log.log_start_offset
+    result.log_start_offset = log.deleted_end_offset if context.is_follower else log.log_start_offset
     result.last_stable_offset = log.last_stable_offset(high_watermark)
-    if log.damage is not None:
-        _check_damage(partition, context, requested, result, diverging)
     if diverging is not None:
         result.diverging_epoch = diverging
         return
@@ -158,9 +157,14 @@ def _read(
         if context.isolation_level == READ_COMMITTED:
             result.aborted_transactions = []
         return
-    batches = log.read(
-        offset, max_bytes=max_bytes, end_offset=end_offset, at_least_one_batch=at_least_one_batch, is_for_follower=context.is_follower
-    )
+    if log.damage.holes and not context.is_follower:
+        batches = read_for_consumer(
+            replicas, partition, offset, end_offset=end_offset, max_bytes=max_bytes, at_least_one_batch=at_least_one_batch
+        )
+    elif log.damage.holes and describe_hole(replicas, partition, offset, result):
+        return
+    else:
+        batches = log.read(offset, max_bytes=max_bytes, end_offset=end_offset, at_least_one_batch=at_least_one_batch)
     result.records = batches.records
     result.records_size = batches.size_bytes
     if throttled:
@@ -169,27 +173,6 @@ def _read(
         result.aborted_transactions = [
             (aborted.producer_id, aborted.first_offset) for aborted in log.aborted_transactions(offset, batches.next_offset)
         ]
-
-
-def _check_damage(
-    partition: Partition, context: FetchContext, requested: FetchPartition, result: FetchPartitionResult, diverging: tuple[int, int] | None
-) -> None:
-    """Applies the rules for a log with holes. A fetch that must wait for a repair gets the retriable KAFKA_STORAGE_ERROR."""
-    log, leader, offset = partition.log, partition.leader, requested.fetch_offset
-    assert log.damage is not None
-    if not context.is_follower:
-        if log.damage.availability is not Availability.UNKNOWN:
-            result.log_start_offset = log.earliest_offset()
-        if offset < result.log_start_offset:
-            raise ApiError(
-                ErrorCode.OFFSET_OUT_OF_RANGE, f"the segments of {partition} before offset {result.log_start_offset} are missing"
-            )
-    elif diverging is not None:
-        # This log may not know the leader epochs in its holes.
-        if log.damage.availability is Availability.UNKNOWN and log.damage.overlaps(start_offset=diverging[1], end_offset=offset):
-            raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"the follower may have the records that {partition} cannot read")
-    elif leader is not None and leader.must_hand_over and log.damage.hole_at(offset) is not None:
-        raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"a stand-in must not commit the records that {partition} cannot read")
 
 
 def _redirects_idle_consumer(replicas: Replicas) -> bool:
@@ -269,7 +252,9 @@ def _reject(
     result.error_code = int(code)
     result.high_watermark = result.last_stable_offset = result.log_start_offset = -1
     if partition is not None and code is ErrorCode.OFFSET_OUT_OF_RANGE and context.is_follower:
-        result.log_start_offset = partition.log.log_start_offset  # A follower that is out of range restarts its log here.
+        # The follower restarts its log at the first offset. The second tells it which of its own records it may delete.
+        result.log_start_offset = partition.log.log_start_offset
+        result.last_stable_offset = partition.log.deleted_end_offset
     if code in LEADER_HINT_ERRORS:
         topic_id = TopicId(requested.topic_id or NO_TOPIC_ID) if context.uses_topic_ids else replicas.topic_id(requested.topic or "")
         result.current_leader = replicas.leader_hint(PartitionKey(topic_id, requested.partition))

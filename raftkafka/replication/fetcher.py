@@ -21,7 +21,7 @@ from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import observed
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchPartitionResult, FetchRequestData, FetchResponseData
-from raftkafka.replication.follower import FetchAction, apply_fetched
+from raftkafka.replication.follower import UNKNOWN_EPOCH, FetchAction, apply_fetched
 from raftkafka.replication.follower_throttle import FollowerThrottle
 from raftkafka.replication.partition import NO_REPLICA, Partition
 from raftkafka.replication.replicas import Replicas
@@ -213,7 +213,8 @@ class LeaderFetcher:
         target = self.targets[key]
         partition = target.partition
         log = partition.log
-        target.requested_offset = log.log_end_offset
+        refetch = partition.refetch
+        target.requested_offset = log.log_end_offset if refetch is None else refetch.fetch_offset(log)
         target.request_number = self._next_request
         target.in_session = True
         return FetchPartition(
@@ -223,8 +224,8 @@ class LeaderFetcher:
             target.requested_offset,
             self._settings.replica_fetch_max_bytes,
             current_leader_epoch=partition.leader_epoch,
-            last_fetched_epoch=log.epochs.latest_epoch,
-            log_start_offset=NO_REPLICA if partition.is_leaving else log.log_start_offset,
+            last_fetched_epoch=UNKNOWN_EPOCH if refetch is not None and refetch.has_begun else log.epochs.latest_epoch,
+            log_start_offset=NO_REPLICA if partition.is_leaving or refetch is not None else log.log_start_offset,
             high_watermark=partition.high_watermark,
         )
 
@@ -270,7 +271,8 @@ class LeaderFetcher:
             return  # The partition was removed, or was requested again since, perhaps in another leader epoch.
         partition = target.partition
         partition.leader_high_watermark = result.high_watermark
-        if target.requested_offset != partition.log.log_end_offset:
+        log, refetch = partition.log, partition.refetch
+        if target.requested_offset != (log.log_end_offset if refetch is None else refetch.fetch_offset(log)):
             self._changed[key] = None  # A duplicate: a second request was sent before we could acknowledge these records.
             return
         try:

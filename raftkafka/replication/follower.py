@@ -8,6 +8,8 @@ Invariants
   discard committed records.
 - The follower's high watermark is the leader's, capped at the follower's log end offset. It does not move back when a new leader's high
   watermark is still lower, because committed records stay committed.
+- The follower deletes records only if the leader has deleted them, if they are an ordinary divergence, or if the leader has shown them
+  (`refetch.py`). It keeps all other records that are in its way as a stray log.
 """
 
 from __future__ import annotations
@@ -19,9 +21,11 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.observed import observed
 from raftkafka.base.rules import Rule
 from raftkafka.protocol.fetch_codec import FetchPartitionResult
-from raftkafka.replication.partition import Partition
+from raftkafka.replication.partition import UNKNOWN_OFFSET, Partition
+from raftkafka.replication.refetch import Refetch, refetch_offset
 from raftkafka.replication.replicas import Replicas
 from raftkafka.storage.record_batch import batches
+from raftkafka.storage.removal import Disposal, Reason
 
 UNKNOWN_EPOCH = -1
 
@@ -40,13 +44,21 @@ def apply_fetched(replicas: Replicas, partition: Partition, result: FetchPartiti
 
     Raises `CorruptRecord` if the records are damaged or do not continue the log, and `ApiError` if the log fails.
     """
+    if partition.refetch is not None and partition.refetch.has_begun:
+        return _continue_refetch(replicas, partition, partition.refetch, result)
     if result.error_code:
         return _handle_error(replicas, partition, result)
     if result.diverging_epoch is not None:
         return _truncate_to_divergence(replicas, partition, result, *result.diverging_epoch)
     log = partition.log
     if _has_unverifiable_tail(partition, result.log_start_offset):
-        return _restart_log(replicas, partition, result.log_start_offset)
+        return _restart_log(replicas, partition, result)
+    if log.damage.is_unconfirmed:
+        log.damage.confirm()
+    if partition.refetch is not None:
+        _update_high_watermark(replicas, partition, result.high_watermark)
+        _follow_log_start(replicas, partition, result.log_start_offset)
+        return _begin_showing(partition)
     end_offset, high_watermark = log.log_end_offset, partition.high_watermark
     for buffer in result.records:
         if len(buffer):
@@ -54,11 +66,8 @@ def apply_fetched(replicas: Replicas, partition: Partition, result: FetchPartiti
                 _start_log_at_batch(partition, buffer)
             log.append_as_follower(buffer)
     _update_high_watermark(replicas, partition, result.high_watermark)
-    start_moved = result.log_start_offset > log.log_start_offset and log.advance_log_start(
-        min(result.log_start_offset, partition.high_watermark)
-    )
-    if start_moved:
-        replicas.log_starts_moved = True
+    start_moved = result.log_start_offset > log.deleted_end_offset and _follow_log_start(replicas, partition, result.log_start_offset)
+    partition.leader_deleted_end_offset = result.log_start_offset
     log_moved = start_moved or log.log_end_offset != end_offset
     if log_moved or partition.high_watermark != high_watermark:
         replicas.mark_dirty(partition)
@@ -72,6 +81,7 @@ def become_follower(replicas: Replicas, partition: Partition) -> None:
     those records are removed. A log without any epochs cannot be compared with the leader's, so only its committed records are kept.
     """
     log = partition.log
+    partition.leader_deleted_end_offset = UNKNOWN_OFFSET
     if log.latest_epoch() > partition.leader_epoch:
         _, offset = log.epochs.end_offset_for(partition.leader_epoch)
         _truncate(replicas, partition, max(offset, log.log_start_offset), reason="damaged-epoch")
@@ -87,29 +97,118 @@ def become_follower(replicas: Replicas, partition: Partition) -> None:
 def _handle_error(replicas: Replicas, partition: Partition, result: FetchPartitionResult) -> FetchAction:
     code = ErrorCode(result.error_code)
     if code is ErrorCode.OFFSET_OUT_OF_RANGE:
-        return _restart_log(replicas, partition, result.log_start_offset)
+        return _restart_log(replicas, partition, result)
     if code is ErrorCode.FENCED_LEADER_EPOCH:
         return FetchAction.WAIT_FOR_METADATA
+    if code is ErrorCode.CORRUPT_MESSAGE and result.records and partition.refetch is None:
+        return _copy_hole(replicas, partition, result.records[0])
     return FetchAction.RETRY
 
 
-def _restart_log(replicas: Replicas, partition: Partition, leader_log_start_offset: int) -> FetchAction:
+def _copy_hole(replicas: Replicas, partition: Partition, records: Buffer) -> FetchAction:
+    """Continues after a hole of the leader. Its next fetch must wait for its mark, or it could join the ISR as an intact replica."""
+    partition.log.append_hole(records)
+    replicas.mark_dirty(partition)
+    registration = replicas.image.partition(partition.key)
+    is_marked = registration is not None and replicas.node_id in registration.damaged
+    return FetchAction.MOVED if is_marked else FetchAction.WAIT_FOR_METADATA
+
+
+def _follow_log_start(replicas: Replicas, partition: Partition, offset: int) -> bool:
+    """Deletes the records that the leader has deleted, and returns whether there were any.
+
+    Segments that an operator has put back stay until the leader deletes records again.
+    """
+    log = partition.log
+    is_new_deletion = offset > log.damage.restored_end_offset or UNKNOWN_OFFSET < partition.leader_deleted_end_offset < offset
+    has_moved = is_new_deletion and log.advance_log_start(min(offset, partition.high_watermark))
+    if has_moved:
+        replicas.log_starts_moved = True
+    return has_moved
+
+
+def _deleted_end_offset(result: FetchPartitionResult) -> int:
+    """Returns the leader's `deleted_end_offset`. A leader of an earlier release sends only its log start offset."""
+    is_out_of_range = result.error_code == ErrorCode.OFFSET_OUT_OF_RANGE
+    return result.last_stable_offset if is_out_of_range and result.last_stable_offset >= 0 else result.log_start_offset
+
+
+def _begin_showing(partition: Partition) -> FetchAction:
+    """Makes the next fetches of a damaged follower request the records that it will remove."""
+    if partition.log.damage.is_damaged:
+        offset = refetch_offset(partition.log)
+        partition.refetch = Refetch(start_offset=offset, next_offset=offset)
+    else:
+        partition.refetch = None
+    return FetchAction.MOVED
+
+
+def _continue_refetch(replicas: Replicas, partition: Partition, refetch: Refetch, result: FetchPartitionResult) -> FetchAction:
+    """Verifies the records that the leader shows. Once it has shown all, the log is truncated and the follower fetches as usual."""
+    log = partition.log
+    if not log.damage.is_damaged or refetch_offset(log) < refetch.start_offset:
+        return _begin_showing(partition)
+    if log.damage.needs_examination:
+        return FetchAction.RETRY
+    offset = refetch.next_offset
+    if result.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
+        refetch.skip_to(log, _deleted_end_offset(result), is_expected=offset >= log.damage.restored_end_offset)
+        refetch.skip_to(log, result.log_start_offset, is_expected=False)
+    elif result.error_code:
+        return _handle_error(replicas, partition, result)
+    for buffer in result.records:
+        refetch.verify(log, buffer)
+    if refetch.next_offset < log.log_end_offset:
+        return FetchAction.MOVED if refetch.next_offset > offset else FetchAction.RETRY
+    disposal: Disposal = Reason.DAMAGE
+    if refetch.leader_lacks_records:
+        disposal = log.new_stray_log("the log is damaged, and has records that the leader lacks", replicas.outputs.append)
+    partition.refetch = None
+    _truncate(replicas, partition, refetch_offset(log), reason="damaged", disposal=disposal)
+    return FetchAction.MOVED
+
+
+def _restart_log(replicas: Replicas, partition: Partition, result: FetchPartitionResult) -> FetchAction:
     """Empties the log and restarts it at the leader's log start offset.
 
     Used when the leader no longer has the next records and no epoch shows where the logs diverge.
     """
-    if leader_log_start_offset < 0:
+    start_offset, deleted_end_offset = result.log_start_offset, _deleted_end_offset(result)
+    if start_offset < 0:
         return FetchAction.RETRY
     log = partition.log
     replicas.outputs.append(
-        observed("log-restarted", partition=str(partition), log_end_offset=log.log_end_offset, log_start_offset=leader_log_start_offset)
+        observed("log-restarted", partition=str(partition), log_end_offset=log.log_end_offset, log_start_offset=start_offset)
     )
+    disposal: Disposal
+    if log.damage.restored_end_offset or deleted_end_offset < min(start_offset, log.log_end_offset):
+        disposal = log.new_stray_log("the leader starts later, but has not deleted these records", replicas.outputs.append)
+    elif log.log_end_offset <= deleted_end_offset and not log.damage.is_unconfirmed:
+        disposal = Reason.RETENTION
+    else:
+        disposal = _divergence(replicas, partition, max(log.log_start_offset, deleted_end_offset))
     # The high watermark jumps to the new start, which proves nothing about the records that producers wait for.
-    replicas.reject_acks_from(partition, leader_log_start_offset if replicas.unsafe_skips(Rule.FAIL_ACKS_ON_LOG_RESTART) else 0)
-    log.truncate_fully_and_start_at(leader_log_start_offset)
+    replicas.reject_acks_from(partition, start_offset if replicas.unsafe_skips(Rule.FAIL_ACKS_ON_LOG_RESTART) else 0)
+    log.truncate_fully_and_start_at(start_offset, disposal)
+    log.advance_log_start(deleted_end_offset)
     partition.clamp_high_watermark()
     replicas.mark_dirty(partition)
     return FetchAction.MOVED
+
+
+def _divergence(replicas: Replicas, partition: Partition, offset: int) -> Disposal:
+    """Decides what happens to the records from `offset` on, which the leader does not have."""
+    log = partition.log
+    registration = replicas.image.partition(partition.key)
+    if log.damage.is_unconfirmed:
+        why = "the files of the log were changed, and it diverges from the leader's log"
+    elif offset < partition.high_watermark:
+        why = "the leader lacks these committed records"
+    elif registration is not None and registration.leader in registration.damaged:
+        why = "the leader is damaged, and may have lost these records"
+    else:
+        return Reason.DIVERGENCE
+    return log.new_stray_log(why, replicas.outputs.append)
 
 
 def _start_log_at_batch(partition: Partition, records: Buffer) -> None:
@@ -121,7 +220,7 @@ def _start_log_at_batch(partition: Partition, records: Buffer) -> None:
     log = partition.log
     _, first = next(batches(records), (0, None))
     if first is not None and first.base_offset < log.log_end_offset <= first.last_offset:
-        log.truncate_fully_and_start_at(first.base_offset)
+        log.truncate_fully_and_start_at(first.base_offset, Reason.RETENTION)
         partition.clamp_high_watermark()
 
 
@@ -154,12 +253,12 @@ def _truncate_to_divergence(
         leader_end_offset=leader_end_offset,
     )
     if offset < log.log_start_offset:  # After an unclean election, the leader has new records at offsets that this log has deleted.
-        return _restart_log(replicas, partition, result.log_start_offset)
+        return _restart_log(replicas, partition, result)
     _truncate(replicas, partition, min(offset, log.log_end_offset), reason="diverged")
     return FetchAction.MOVED
 
 
-def _truncate(replicas: Replicas, partition: Partition, offset: int, *, reason: str) -> None:
+def _truncate(replicas: Replicas, partition: Partition, offset: int, *, reason: str, disposal: Disposal | None = None) -> None:
     log = partition.log
     removed = log.log_end_offset - offset
     if removed or reason != "diverged":
@@ -174,7 +273,7 @@ def _truncate(replicas: Replicas, partition: Partition, offset: int, *, reason: 
             )
         )
     replicas.reject_acks_from(partition, offset)
-    log.truncate_to(offset)
+    log.truncate_to(offset, disposal or _divergence(replicas, partition, offset))
     partition.clamp_high_watermark()
     replicas.mark_dirty(partition)
 

@@ -41,8 +41,7 @@ def list_offset(
                 raise _not_available(leader)
             return ListedOffset(offset=end_offset, leader_epoch=leader.epoch)
         case _ if timestamp in (EARLIEST, EARLIEST_LOCAL):
-            start_offset = log.earliest_offset()
-            return ListedOffset(offset=start_offset, leader_epoch=log.epochs.epoch_at(start_offset))
+            return ListedOffset(offset=log.log_start_offset, leader_epoch=log.epochs.epoch_at(log.log_start_offset))
         case _ if timestamp in (LATEST_TIERED, EARLIEST_PENDING_UPLOAD):
             return ListedOffset()  # There is no tiered storage.
         case _ if timestamp == MAX_TIMESTAMP:

@@ -41,14 +41,16 @@ from raftkafka.metadata.control_messages import AlterPartitionItem, IsrMember
 from raftkafka.metadata.topics import RECOVERED, PartitionRegistration
 from raftkafka.protocol.produce_codec import ProducePartitionResult
 from raftkafka.replication.ports import LeaderContext
+from raftkafka.replication.refetch import Refetch
 from raftkafka.replication.values import ProduceDone
 from raftkafka.storage.log_manager import STOPPING
 from raftkafka.storage.partition_log import PartitionLog
 
 UNKNOWN_OFFSET = -1
 NO_REPLICA = -2
-"""The log start offset that a former leader reports after its replica was removed. It fetches only to learn the outcome of its appends. (-1
-is taken: it means that the request has no log start offset.)
+"""The log start offset in a fetch that does not count as a follower's progress. (-1 means that the request has no log start offset.)
+
+A former leader whose replica was removed sends it, to learn the outcome of its appends. So does a damaged follower (`refetch.py`).
 """
 
 
@@ -65,6 +67,7 @@ class Partition:
         "is_leaving",
         "key",
         "leader",
+        "leader_deleted_end_offset",
         "leader_epoch",
         "leader_high_watermark",
         "leader_id",
@@ -73,6 +76,7 @@ class Partition:
         "min_insync_replicas",
         "partition_epoch",
         "reads",
+        "refetch",
         "requests",
         "seen_end_offset",
         "seen_high_watermark",
@@ -110,6 +114,10 @@ class Partition:
         """
         self.leader_high_watermark = 0
         """On a follower: the last high watermark that the leader reported. It may be beyond the end of this log."""
+        self.leader_deleted_end_offset = UNKNOWN_OFFSET
+        """On a follower: the last log start offset that the leader has reported in this leader epoch."""
+        self.refetch: Refetch | None = None
+        """On a damaged follower: its repair, until it truncates its log."""
 
     def __str__(self) -> str:
         return f"{self.topic}-{self.key.partition}"
@@ -235,6 +243,7 @@ class Leader:
         "_lag_max_ms",
         "_replicas",
         "_unsafe_concurrent_proposals",
+        "elected_ms",
         "epoch",
         "expansion_blocked",
         "followers",
@@ -253,6 +262,7 @@ class Leader:
     ) -> None:
         self.partition = partition
         self.epoch = registration.leader_epoch
+        self.elected_ms = now_ms
         self.start_offset = partition.log.log_end_offset
         self.followers: dict[NodeId, FollowerProgress] = {}
         self.isr: tuple[NodeId, ...] = ()
@@ -303,18 +313,6 @@ class Leader:
     @property
     def under_min_isr(self) -> bool:
         return len(self.isr) < self.min_isr
-
-    @property
-    def must_hand_over(self) -> bool:
-        """Whether another ISR member must lead, because this leader cannot read records that it has appended but not yet committed.
-
-        They may be on no other replica. A new leader drops them, as after a crash, and nothing that waits for them is acknowledged.
-        """
-        damage = self.partition.log.damage
-        if damage is None or len(self.isr) < 2:
-            return False
-        start_offset = max(self.partition.high_watermark, self.start_offset)
-        return damage.overlaps(start_offset=start_offset, end_offset=self.partition.log.log_end_offset)
 
     @property
     def live_isr(self) -> Collection[NodeId]:

@@ -11,6 +11,7 @@ from raftkafka.config.topic import LogConfig
 from raftkafka.decisions.table import Decisions
 from raftkafka.replication.unreachable_brokers import UnreachableBrokers
 from raftkafka.storage.partition_log import PartitionLog
+from raftkafka.storage.removal import Reason
 
 
 class Logs(Protocol):
@@ -38,7 +39,7 @@ class Logs(Protocol):
     def adopting(self, key: PartitionKey, topic: str) -> Generator[int, None, None]:
         """Opens the directory of a replica that is not new, if that directory has lost its topic id. It takes several steps."""
 
-    def delete(self, key: PartitionKey, now_ms: int) -> None:
+    def delete(self, key: PartitionKey, now_ms: int, reason: Reason) -> None:
         """Deletes a log."""
 
     def set_aside(self, key: PartitionKey, now_ms: int, *, why: str) -> None:

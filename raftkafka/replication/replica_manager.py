@@ -28,6 +28,7 @@ from raftkafka.metadata.control_messages import AlterPartitionReply
 from raftkafka.metadata.image import MetadataDelta, MetadataImage
 from raftkafka.protocol.fetch_codec import FetchRequestData, FetchResponseData
 from raftkafka.replication.acknowledgements import Acknowledgements
+from raftkafka.replication.damaged_reads import read_for_consumer, read_for_coordinator, serves_holes
 from raftkafka.replication.delete_records import DeleteDone, DeleteRecordsService
 from raftkafka.replication.fetch_context import FetchSessions
 from raftkafka.replication.fetch_service import FetchService
@@ -46,7 +47,6 @@ from raftkafka.replication.transitions import TopicConfig, Transitions
 from raftkafka.replication.values import (
     FetchDone,
     HighWatermarkAdvanced,
-    LeadershipGained,
     ListedOffset,
     ProduceDone,
     ProduceEntry,
@@ -54,8 +54,7 @@ from raftkafka.replication.values import (
     ProducerTransaction,
     ReplicaOutput,
 )
-from raftkafka.storage.damage.holes import Availability
-from raftkafka.storage.partition_log import AppendResult, PartitionLog
+from raftkafka.storage.partition_log import AppendResult, LogRead, PartitionLog
 from raftkafka.storage.producers import AppendOrigin
 
 CHECK_US = 5
@@ -321,8 +320,15 @@ class ReplicaManager:
 
     def read_local(self, key: PartitionKey, start_offset: int, max_bytes: int) -> bytes:
         """Reads batches up to the log end offset, for a coordinator that loads its partition. Returns no bytes at the end of the log."""
-        log = self._replicas.find(key).require_leader().partition.log
-        return b"".join(log.read(start_offset, max_bytes=max_bytes).records)
+        return b"".join(read_for_coordinator(self._replicas, self.led_partition(key), start_offset, max_bytes=max_bytes).records)
+
+    def read_led(self, partition: Partition, start_offset: int, *, end_offset: int, max_bytes: int) -> LogRead:
+        """Reads batches as a consumer gets them, for a share group."""
+        return read_for_consumer(self._replicas, partition, start_offset, end_offset=end_offset, max_bytes=max_bytes)
+
+    def serves_holes(self, partition: Partition) -> bool:
+        """Returns whether consumers no longer wait at the holes of a replica, because no intact replica is available."""
+        return serves_holes(self._replicas, partition)
 
     def watch_high_watermark(self, key: PartitionKey) -> None:
         """Starts emitting `HighWatermarkAdvanced` for this partition, for as long as it is hosted here."""
@@ -533,20 +539,16 @@ class ReplicaManager:
             if proposal is not None:
                 self._submit(leader, proposal)
 
-    def holes_changed(self, key: PartitionKey) -> None:
-        """Handles a change in what a damaged log can serve. Waiting fetches read again, and a coordinator that could not load retries."""
+    def damage_changed(self, key: PartitionKey, now_ms: int) -> None:
+        """Handles a change to the holes of a log."""
         partition = self._replicas.by_key.get(key)
         if partition is None:
             return
-        damage = partition.log.damage
-        if damage is not None and damage.availability is not Availability.UNKNOWN:
-            # Stand-ins let the high watermark pass a hole, which must not acknowledge its records.
-            uncommitted = [hole for hole in damage.holes if hole.end_offset > partition.high_watermark]
-            if uncommitted:
-                self._acknowledgements.reject_from(partition, uncommitted[0].start_offset)
-        if partition.leader is not None:
-            self._replicas.outputs.append(LeadershipGained(key, partition.topic, partition.leader_epoch))
-        partition.state_changed = True
+        # A follower may copy a hole, and so let the high watermark pass it. That must not acknowledge its records.
+        uncommitted = [hole for hole in partition.log.damage.holes if hole.end_offset > partition.high_watermark]
+        if uncommitted:
+            self._acknowledgements.reject_from(partition, uncommitted[0].start_offset)
+        self._transitions.damage_changed(partition, now_ms)
         self._replicas.mark_dirty(partition)
 
     def log_start_moved(self, key: PartitionKey) -> None:

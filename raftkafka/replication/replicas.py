@@ -167,13 +167,15 @@ class Replicas:
         """Returns whether the controller would admit a replica to the ISR. `decisions.may_join_isr` checks its log.
 
         Its broker must be unfenced and not shutting down (KIP-841), and must have fetched with the broker epoch in the metadata (KIP-903).
-        Its log directory must be online (KIP-858).
+        Its log directory must be online (KIP-858), and it must not be damaged unless the leader is too.
         """
         broker = self.image.brokers.get(node_id)
         if broker is None or not (broker.is_active or self._unsafe_admit_fenced):
             return False
         registration = self.image.partition(key)
         if registration is not None and registration.directories and not broker.has_online(registration.directory(node_id)):
+            return False
+        if registration is not None and registration.must_refetch(node_id):
             return False
         return fetched_broker_epoch in (broker.broker_epoch, -1) or self._unsafe_ignore_broker_epoch
 

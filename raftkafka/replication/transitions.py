@@ -22,6 +22,7 @@ from raftkafka.base.rules import Rule
 from raftkafka.base.scheduler import INLINE_BUDGET_US, CooperativeScheduler
 from raftkafka.config.topic import LogConfig
 from raftkafka.metadata.configs import ResourceType
+from raftkafka.metadata.damage_marks import Mark
 from raftkafka.metadata.image import MetadataDelta, MetadataImage, PartitionRegistration
 from raftkafka.metadata.topics import TopicImage
 from raftkafka.replication.acknowledgements import Acknowledgements
@@ -30,8 +31,11 @@ from raftkafka.replication.fetcher import FetcherPool
 from raftkafka.replication.follower import become_follower
 from raftkafka.replication.partition import Leader, Partition
 from raftkafka.replication.ports import Logs
+from raftkafka.replication.refetch import begin_refetch
 from raftkafka.replication.replicas import Replicas
 from raftkafka.replication.values import LeadershipGained, LeadershipLost
+from raftkafka.storage.damage.lost_end import accept_end
+from raftkafka.storage.removal import Reason
 
 SEND_EVERY_US = 500
 """How much work may pass between sending fetches, so that followers start fetching while other replicas are still being created."""
@@ -147,7 +151,7 @@ class Transitions:
                 if partition is not None and registration is not None and partition.has_pending_acks:
                     self._leave(partition, registration, self._now_ms)
                 elif partition is not None:
-                    self._remove(key, self._now_ms)
+                    self._remove(key, self._now_ms, Reason.TOPIC_DELETION if registration is None else Reason.REASSIGNMENT)
                 yield CHECK_US if partition is None else REMOVE_US
                 continue
             cost_us = ASSUME_ROLE_US
@@ -171,7 +175,7 @@ class Transitions:
             for index in topic.partitions:
                 key = PartitionKey(topic_id, index)
                 is_hosted = key in self._replicas.by_key
-                self._remove(key, self._now_ms)
+                self._remove(key, self._now_ms, Reason.TOPIC_DELETION)
                 yield REMOVE_US if is_hosted else CHECK_US
 
     def _set_strays_aside(self) -> Generator[int, None, None]:
@@ -222,8 +226,7 @@ class Transitions:
         new_epoch = registration.leader_epoch > partition.leader_epoch or partition.is_leaving
         partition.is_leaving = self._replicas.node_id not in registration.replicas
         partition.leader_epoch = registration.leader_epoch
-        if partition.log.expected_end_offset and registration.leader != NO_NODE:
-            self._accept_end(partition, registration)
+        self._accept_losses(partition, registration)
         if registration.leader == self._replicas.node_id:
             self._lead(partition, registration, now_ms)
         else:
@@ -233,13 +236,32 @@ class Transitions:
         self._replicas.traffic.reassigned(partition, registration.adding_replicas)
         self._replicas.mark_dirty(partition)
 
-    def _accept_end(self, partition: Partition, registration: PartitionRegistration) -> None:
-        """Handles the first leader of a partition since this replica has lost its last records."""
-        is_leader = registration.leader == self._replicas.node_id
+    def _accept_losses(self, partition: Partition, registration: PartitionRegistration) -> None:
+        """Gives up a lost end once the partition has a leader, and the holes once an operator has consented."""
+        log, node_id = partition.log, self._replicas.node_id
+        if log.offline_reason is not None:
+            return
         try:
-            partition.log.accept_end(leader_epoch=registration.leader_epoch if is_leader else None)
-        except ApiError as error:
+            if log.damage.expected_end_offset and registration.leader != NO_NODE:
+                accept_end(log, leader_epoch=registration.leader_epoch if registration.leader == node_id else None)
+            if (node_id, Mark.LOSS_ACCEPTED) in registration.marks and log.damage.is_damaged and not log.damage.needs_examination:
+                offsets = ",".join(map(str, log.damage.unaccepted_holes))
+                log.damage.accept_loss()
+                self._replicas.outputs.append(observed("records-lost", topic=log.topic, partition=log.partition, offsets=offsets))
+        except (ApiError, DiskError) as error:
+            log.failed(error)
             self._replicas.outputs.append(observed("partition-offline", partition=str(partition), error=str(error)))
+
+    def damage_changed(self, partition: Partition, now_ms: int) -> None:
+        """Does what the metadata asks of a damaged replica, but what had to wait for an examination of its log."""
+        node_id = self._replicas.node_id
+        registration = self._replicas.image.partition(partition.key)
+        if registration is None or registration.leader_epoch != partition.leader_epoch:
+            return
+        self._accept_losses(partition, registration)
+        if partition.refetch is None and registration.must_refetch(node_id) and partition.log.damage.is_damaged:
+            self._follow(partition, registration, new_epoch=True)
+            self._fetchers.send_all(now_ms)
 
     def _lead(self, partition: Partition, registration: PartitionRegistration, now_ms: int) -> None:
         leader = partition.leader
@@ -248,7 +270,9 @@ class Transitions:
                 leader.update(registration, now_ms)
             return
         self._fetchers.unassign(partition.key)
+        partition.refetch = None
         log = partition.log
+        log.damage.confirm()
         if not self._replicas.unsafe_skips(Rule.RECORD_EPOCH_AT_ELECTION):
             log.epochs.assign(registration.leader_epoch, log.log_end_offset)
         partition.leader_id = self._replicas.node_id
@@ -280,6 +304,7 @@ class Transitions:
         except ApiError as error:
             self._replicas.outputs.append(observed("partition-offline", partition=str(partition), error=str(error)))
             return
+        partition.refetch = None if partition.is_leaving else begin_refetch(self._replicas.node_id, partition.log, registration)
         self._fetchers.assign(partition, registration.leader)
         self._log_event(
             "became-follower",
@@ -301,17 +326,17 @@ class Transitions:
         """Handles a replica that was removed while producers wait for its appends. It follows the leader until their outcome is known."""
         self._update(partition, registration, now_ms)
         if not partition.has_pending_acks:
-            self._remove(partition.key, now_ms)
+            self._remove(partition.key, now_ms, Reason.REASSIGNMENT)
 
     def finish_leaving(self, partition: Partition, now_ms: int) -> None:
         """Removes a replica that is no longer assigned to this broker, once its last waiting request is complete."""
-        self._remove(partition.key, now_ms)
+        self._remove(partition.key, now_ms, Reason.REASSIGNMENT)
 
-    def _remove(self, key: PartitionKey, now_ms: int) -> None:
+    def _remove(self, key: PartitionKey, now_ms: int, reason: Reason) -> None:
         partition = self._stop_hosting(key)
         if partition is not None:
             self._log_event("replica-removed", partition)
-            self._logs.delete(key, now_ms)
+            self._logs.delete(key, now_ms, reason)
 
     def _stop_hosting(self, key: PartitionKey) -> Partition | None:
         """Ends the role and the waiting requests of a replica, and returns it. Returns None if it is not hosted."""

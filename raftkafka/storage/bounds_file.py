@@ -8,10 +8,10 @@ Invariants
 - The bounds never claim more than the log's files hold. They are raised after a write, and lowered before records are removed.
 - The bounds are current only during the host boot that the file names, or together with a clean shutdown marker.
 
-Format: rows of ten 64-bit words in the host's byte order. The first row holds `FORMAT`, a hash of the boot id, and whether the file lists
-all logs. Every other row holds a topic id (two words), a partition, a `LogState` and the `LogBounds`. Release 0.5.0 wrote rows without the
-last two words. A file in another format counts as missing. The file has no checksum, which each append would have to update. Damage to
-it can make an intact log look incomplete, but removes no record.
+Format: rows of eleven 64-bit words in the host's byte order. The first row holds `FORMAT`, a hash of the boot id, and whether the file
+lists all logs. Every other row holds a topic id (two words), a partition, a `LogState` and the `LogBounds`. The rows of releases 0.5.0 and
+0.6.0 have only the first four and five of the bounds. A file in another format counts as missing. The file has no checksum, which each
+append would have to update. Damage to it can make an intact log look incomplete, but removes no record.
 """
 
 from __future__ import annotations
@@ -29,13 +29,18 @@ from raftkafka.base.disk import Disk, MappedWords, write_new_file
 from raftkafka.base.ids import PartitionKey, TopicId
 
 BOUNDS_FILE = "log-bounds"
-FORMAT = int.from_bytes(b"bounds\x00\x02")
+FORMAT = int.from_bytes(b"bounds\x00\x03")
 MIN_ROWS = 16
+UNKNOWN_OFFSET = 1 << 63
 
-_ROW = struct.Struct("=10Q")
-_ROW_OF_FORMAT = {FORMAT: _ROW, int.from_bytes(b"bounds\x00\x01"): struct.Struct("=8Q")}
+_ROW = struct.Struct("=11Q")
+_ROW_OF_FORMAT = {
+    FORMAT: _ROW,
+    int.from_bytes(b"bounds\x00\x02"): struct.Struct("=9Q8x"),
+    int.from_bytes(b"bounds\x00\x01"): struct.Struct("=8Q"),
+}
 _TOPIC_ID = struct.Struct("=2Q")
-_WORDS_PER_ROW = 10
+_WORDS_PER_ROW = 11
 _LISTS_ALL_LOGS_WORD = 2
 _STATE_WORD = 3
 _START_OFFSET_WORD = 4
@@ -43,7 +48,8 @@ _END_OFFSET_WORD = 5
 _SEALED_END_OFFSET_WORD = 6
 _SEALED_BYTES_WORD = 7
 _INDEX_CHECKSUM_WORD = 8
-_DECIDED_OFFSET_WORD = 9
+_FIRST_FILE_OFFSET_WORD = 9
+_RESTORED_END_OFFSET_WORD = 10
 
 
 class LogState(enum.IntEnum):
@@ -55,7 +61,7 @@ class LogState(enum.IntEnum):
     INCOMPLETE = 2
     """The log may lack records, and the controller may not know that yet."""
     NEEDS_SCAN = 3
-    """The log had damage that recovery would not scan. The next process scans all of it, and believes only what it finds."""
+    """The log had damage, or other files than this broker wrote. The next process scans all of it, and believes only what it finds."""
     INCOMPLETE_AND_NEEDS_SCAN = 4
 
 
@@ -68,8 +74,10 @@ class LogBounds(NamedTuple):
     sealed_bytes: int = 0
     index_checksum: int = 0
     """The checksum of the transaction indexes from `start_offset` on, or 0 if it is unknown."""
-    decided_offset: int = 0
-    """Every transaction that began below this offset has its marker in the log."""
+    first_file_offset: int = UNKNOWN_OFFSET
+    """The base offset of the oldest segment file, which may be below `start_offset`. Only an operator can have added an older file."""
+    restored_end_offset: int = 0
+    """See `LogDamage.restored_end_offset`."""
 
 
 class RecordedLog(NamedTuple):
@@ -109,11 +117,9 @@ class BoundsRow:
         self.words[first + _END_OFFSET_WORD] = bounds.end_offset
         self.words[first + _SEALED_END_OFFSET_WORD] = bounds.sealed_end_offset
         self.words[first + _SEALED_BYTES_WORD] = bounds.sealed_bytes
-        self.words[first + _DECIDED_OFFSET_WORD] = bounds.decided_offset
+        self.words[first + _FIRST_FILE_OFFSET_WORD] = bounds.first_file_offset
+        self.words[first + _RESTORED_END_OFFSET_WORD] = bounds.restored_end_offset
         self.words[first + _INDEX_CHECKSUM_WORD] = bounds.index_checksum
-
-    def set_decided_offset(self, offset: int) -> None:
-        self.words[self.number * _WORDS_PER_ROW + _DECIDED_OFFSET_WORD] = offset
 
     def set_state(self, state: LogState) -> None:
         self.words[self.number * _WORDS_PER_ROW + _STATE_WORD] = int(state)

@@ -39,8 +39,6 @@ from raftkafka.storage.checkpoints import (
 )
 from raftkafka.storage.cleaner.log_cleaner import LogCleaner
 from raftkafka.storage.damage.examination import examining
-from raftkafka.storage.damage.holes import Availability
-from raftkafka.storage.damage.patch import Patch, PatchedSegment
 from raftkafka.storage.directories.log_directory import LogDirectory
 from raftkafka.storage.directories.names import existing_names, free_name
 from raftkafka.storage.directories.placement import LogPlacement
@@ -65,6 +63,7 @@ from raftkafka.storage.lifecycle.retention import LogRetention
 from raftkafka.storage.lifecycle.verification import LogVerification
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.recovery.running_marker import RunningMarker
+from raftkafka.storage.removal import Reason
 
 CLEAN_EPOCH_UNKNOWN = -1
 
@@ -135,9 +134,9 @@ class LogManager:
             self._logs, disk=disk, placement=self.placement, observe=self._observe, is_enabled=not unsafe_trust_logs
         )
         self.damaged: dict[PartitionKey, PartitionLog] = {}
-        """The logs that have holes or need an examination."""
-        self.has_new_damage = False
-        """Whether the damage of any log has changed. The component that repairs logs clears it."""
+        """The logs that have a hole whose loss no operator has accepted."""
+        self.damage_changes: dict[PartitionKey, None] = {}
+        """The logs that need an examination, or whose holes have changed. The component that acts on that clears it."""
         self._without_topic_id: dict[TopicPartition, tuple[LogDirectory, str]] = {}
         """The directories that have records but no readable topic id. The metadata may show to which topic they belong."""
         self._withdrawing: dict[LogDirectory, None] = {}
@@ -200,7 +199,7 @@ class LogManager:
         if self.placement.online_ids():
             self._in_each(_require_identity)
         self._running.identify()
-        self.is_copy = self._running.is_copy
+        self.is_copy = self.verification.is_copy = self._running.is_copy
         self.verification.is_live_copy = self._running.is_copy_of_running_node
         self.verification.was_killed = self._running.is_from_this_boot()
         epochs = list(dict.fromkeys(directory.clean_broker_epoch for directory in self.placement.directories))
@@ -301,7 +300,7 @@ class LogManager:
                     raise
                 self._directory_failed(directory, str(error))
                 continue
-            log.expected_end_offset = 0 if is_new else self.verification.bounds_of_missing(key).end_offset
+            log.damage.expected_end_offset = 0 if is_new else self.verification.bounds_of_missing(key).end_offset
             self._add(directory, log)
             if directory_id not in (NO_DIRECTORY_ID, directory.directory_id):
                 self.placement.mark_reassigned(key)
@@ -327,27 +326,16 @@ class LogManager:
         self.lost = self.lost or key in self.verification.incomplete
 
     def examining(self, log: PartitionLog) -> Generator[int, None, None]:
-        """Examines a damaged log in steps (`damage/examination.py`). The log goes offline if its disk fails."""
-        try:
-            yield from examining(self._disk, log)
-        except DiskError as error:
-            log.failed(error)
+        """Examines a log in steps (`damage/examination.py`)."""
+        return examining(self._disk, log)
 
-    def begin_patch(self, patch: Patch) -> PatchedSegment:
-        """Returns the copy of a segment in which a patch fills a hole."""
-        return PatchedSegment(self._disk, patch)
-
-    def fsync(self, path: str, done: Callable[[DiskError | None], None]) -> None:
-        """Makes a file and its name durable. Calls `done` later, with the error if there was one."""
-        self._flushes.begin(Flush(done=lambda: done(None), failed=done), syncs=[path])
-
-    def delete(self, key: PartitionKey, now_ms: int) -> None:
+    def delete(self, key: PartitionKey, now_ms: int, reason: Reason) -> None:
         """Takes a log out of service immediately, and deletes its files after `file.delete.delay.ms`. They stay if the disk fails."""
         found = self._take_out(key)
         if found is not None:
             log, directory = found
             due_ms = now_ms + log.config.file_delete_delay_ms
-            if self._removal.schedule(directory, log.directory, f"{log.topic}-{log.partition}", due_ms=due_ms):
+            if self._removal.schedule(directory, log.directory, f"{log.topic}-{log.partition}", reason, due_ms=due_ms):
                 self._checkpoints.due_by(now_ms)  # A new topic with the same name must not find these offsets.
             self.verification.forget(directory, log)
 
@@ -450,7 +438,7 @@ class LogManager:
     @property
     def has_pending_work(self) -> bool:
         """Whether there are new outputs since the last `drain`, or a new flush request that may have moved the deadline."""
-        return self._flushes.requested or self.has_new_damage or bool(self._outputs)
+        return self._flushes.requested or bool(self._outputs or self.damage_changes)
 
     def drain(self) -> list[Persist | ObservedEvent]:
         """Returns and clears the pending effects and events, in order."""
@@ -636,8 +624,8 @@ class LogManager:
         log.on_recovery_point_lowered = self._checkpoints.recovery_point_lowered
         log.on_disk_failure = self._disk_failed
         log.on_corruption = self._log_corrupted
-        log.on_damage = self._damage_changed
-        self._damage_changed(log, None)
+        log.damage.on_change = partial(self._damage_changed, log.key)
+        self._damage_changed(log.key, None)
 
     def _log_replaced(self, directory: LogDirectory, log: PartitionLog) -> None:
         """Switches to the new log object after a move."""
@@ -685,19 +673,21 @@ class LogManager:
         if log.offline_reason is not None and not log.is_corrupt:
             self._observe(_offline_event(log, reason))
 
-    def _damage_changed(self, log: PartitionLog, reason: str | None) -> None:
-        """Reports the damage of a log, or its end, to the operator, to the component that repairs logs and to the next process."""
-        if log is not self._logs.get(log.key):
+    def _damage_changed(self, key: PartitionKey, reason: str | None) -> None:
+        """Reports the damage of a log, or its end, to the operator, to the node and to the next process."""
+        log = self._logs.get(key)
+        if log is None:
             return
         self.verification.record(log)
         if reason is not None:
             self._observe(observed("log-damaged", topic=log.topic, partition=log.partition, reason=reason))
-        if log.damage is not None:
-            self.damaged[log.key] = log
-            self.has_new_damage = True
-        elif self.damaged.pop(log.key, None) is not None:
-            self.has_new_damage = True
+        if key in self.damaged or log.damage.is_damaged or log.damage.needs_examination:
+            self.damage_changes[key] = None
+        if log.damage.is_damaged:
+            self.damaged[key] = log
+        elif self.damaged.pop(key, None) is not None:
             self._observe(observed("log-repaired", topic=log.topic, partition=log.partition))
+            self._want_flush(log)  # The cleaner may have waited for this.
 
     def _log_corrupted(self, log: PartitionLog) -> None:
         """Reports a corrupt log to the operator, to the controller and to the next process."""
@@ -752,8 +742,8 @@ class LogManager:
         unsafe_compact_uncommitted = Rule.CLEAN_BELOW_HIGH_WATERMARK in self._settings.disabled_rules
         if unsafe_compact_uncommitted:
             return log.log_end_offset
-        if log.damage is not None and log.damage.availability is not Availability.LOST:
-            return 0  # compaction would close the holes that another replica can still fill
+        if log.damage.is_damaged or log.damage.needs_examination:
+            return 0  # compaction would make the holes look like its own gaps
         if log in self.moves:
             return 0  # the copy may already have a record whose tombstone or transaction marker the cleaner would remove
         high_watermark = min(self.high_watermark_of(log.key), log.log_end_offset)

@@ -6,6 +6,7 @@ Invariants
 - All records below `recovery_point` are durable, so recovery need not scan them.
 - After a failed disk operation the state of the files is unknown. The log goes offline and rejects all later operations.
 - A read that finds corrupt data fails alone. The log stays online, and `damage/` finds the offsets that it cannot read.
+- Records leave the files only through `removal.py`.
 - `bounds_row` covers an append before the append returns, and is lowered before a file loses records (see `bounds_file.py`).
 
 Sources: Apache Kafka's file formats; KIP-101 (leader epochs), KIP-98 (producer state), KIP-107 (log start offset).
@@ -15,7 +16,7 @@ from __future__ import annotations
 
 import weakref
 import zlib
-from collections.abc import Callable, Generator, Iterable, Sequence
+from collections.abc import Callable, Generator, Sequence
 
 import attrs
 
@@ -23,6 +24,7 @@ from raftkafka.base.disk import Buffer, Disk, FileWrite, write_new_file
 from raftkafka.base.errors import ApiError, CorruptRecord, DiskError, ErrorCode
 from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.base.never import NEVER_MS
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.base.scheduler import run_to_completion
 from raftkafka.config.topic import LogConfig
@@ -33,7 +35,8 @@ from raftkafka.storage.batches.validation import checked_batch, read_produced_ba
 from raftkafka.storage.bounds_file import BoundsRow, LogBounds
 from raftkafka.storage.checkpoints import GENERATION_FILE, LEADER_EPOCH_FILE, OFFSET_GAPS_FILE, PARTITION_METADATA_FILE
 from raftkafka.storage.cleaner import swap as cleaner_swap
-from raftkafka.storage.damage.holes import STAND_IN_SEQUENCE, Availability, Hole, LogDamage, LostMarker, is_stand_in, stand_ins
+from raftkafka.storage.damage.holes import Hole, empty_batches
+from raftkafka.storage.damage.state import LogDamage
 from raftkafka.storage.flushing import FlushPlan, FlushState
 from raftkafka.storage.index import MAX_RELATIVE_OFFSET, OFFSET_ENTRY_BYTES, AbortedTransaction
 from raftkafka.storage.leader_epochs import LeaderEpochCache
@@ -44,6 +47,7 @@ from raftkafka.storage.record_batch import (
     NO_TIMESTAMP,
     BatchHeader,
     EndTransactionMarker,
+    batches,
     patch_log_append_time,
     patch_offset_and_epoch,
     read_end_transaction_marker,
@@ -52,7 +56,8 @@ from raftkafka.storage.record_batch import (
 from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
 from raftkafka.storage.recovery.checkpoint import RecoveryCheckpoint
 from raftkafka.storage.recovery.producer_replay import recalled_batches, replaying_producers
-from raftkafka.storage.segment import Extent, LogSegment
+from raftkafka.storage.removal import Disposal, Reason, StrayLog, rename_for_deletion
+from raftkafka.storage.segment import DELETED_SUFFIX, Extent, LogSegment
 from raftkafka.storage.segments import SegmentList
 
 NO_TIME = -1
@@ -113,17 +118,6 @@ class PartitionLog:
         self.offline_reason: str | None = None
         self.is_corrupt = False
         """Whether the log is offline because a change found invalid data, rather than because of a disk error or a shutdown."""
-        self.damage: LogDamage | None = None
-        self.producers_skip_holes = False
-        """Whether `producers` has never seen the batches of some hole, and may therefore not know that a transaction is open."""
-        self.expected_end_offset = 0
-        """If the log has lost its last records, the offset at which it had ended. It is 0 again once the partition has a leader."""
-        self.expected_index_checksum = 0
-        """The checksum that the transaction indexes had at that end. If they differ now, they may lack an abort among those records."""
-        self.lost_markers: Sequence[LostMarker] = ()
-        """The markers that were among those records. Their transactions must end in the same way if this replica becomes the leader."""
-        self.decided_offset = 0
-        """Every transaction that began below this offset has its marker in the log, or had it among the lost records."""
         self.bounds_row = BoundsRow()
         self.has_gaps = disk.exists(f"{directory}/{OFFSET_GAPS_FILE}")
         """Whether the log may have offset gaps, because it or a leader's log was compacted."""
@@ -138,8 +132,6 @@ class PartitionLog:
         """Called when a failed disk operation has taken the log offline."""
         self.on_corruption: Callable[[PartitionLog], None] | None = None
         """Called when any other failure has taken the log offline."""
-        self.on_damage: Callable[[PartitionLog, str | None], None] | None = None
-        """Called with the reason when a read has found corrupt data, and with None when `damage` has changed in another way."""
         self.decisions = STANDARD_DECISIONS
         self._unsafe_hide_damage = Rule.REPORT_OFFLINE_REPLICAS in disabled_rules
         self._unsafe_keep_max_timestamp = Rule.SET_MAX_TIMESTAMP in disabled_rules
@@ -152,8 +144,14 @@ class PartitionLog:
         self._recall_before: int | None = None
         """The end offset of the loaded producer snapshot, until the batches that it omits have been looked up. Otherwise None."""
         self._segments = SegmentList(segments or [LogSegment(disk, directory, log_start_offset)])
+        self.damage = LogDamage(disk, directory, self._segments)
         self.log_start_offset = log_start_offset
         """The first readable offset. Only this class may change it."""
+        self.deleted_end_offset = log_start_offset
+        """The offset below which retention or DeleteRecords has deleted the records, so that followers may delete them too.
+
+        It is below the log start offset if an operator has removed the oldest segments, on this broker or on the leader.
+        """
         self.log_end_offset = max(self._segments.active.next_offset, log_start_offset)
         """The offset of the next record. Only this class may change it."""
         self.clean_end_offset = 0
@@ -189,7 +187,8 @@ class PartitionLog:
         self.epochs.clear()
         self.epochs.extend(other.epochs.entries)
         self.producers = other.producers
-        self.decided_offset = other.decided_offset
+        self.deleted_end_offset = other.deleted_end_offset
+        self.damage.restored_end_offset = other.damage.restored_end_offset
         self._recall_before = other._recall_before
 
     def failed(self, error: Exception) -> None:
@@ -203,93 +202,19 @@ class PartitionLog:
             if self.on_corruption is not None:
                 self.on_corruption(self)
 
-    # Damage.
-
     def found_damage(self, reason: str) -> None:
         """Requests an examination of the whole log, because a read has found corrupt data."""
         if self._unsafe_hide_damage:
             self.failed(CorruptRecord(reason))
-        elif self.damage is None or not any(segment.is_suspect for segment in self._segments):
-            self._suspect(self._segments, reason)
+        else:
+            self.damage.suspect(reason)
 
-    def _suspect(self, segments: Iterable[LogSegment], reason: str | None) -> None:
-        for segment in segments:
-            segment.is_suspect = True
-        self._segments.version += 1
-        self.damage = LogDamage(holes=[] if self.damage is None else self.damage.holes)
-        if self.on_damage is not None:
-            self.on_damage(self, reason)
-
-    def before_patch(self) -> None:
-        """Prepares for a new copy of a segment. Its hole stays unreadable until an examination has indexed the new batches."""
-        assert self.damage is not None
-        self.damage.needs_examination = True
-        self.damage.availability = Availability.UNKNOWN
-        self._remove_checkpoint()
-        self.bounds_row.write(LogBounds(self.log_start_offset, self.bounds.end_offset))
-
-    def examined(self, epochs: Sequence[tuple[int, int]], producers: ProducerStates, *, has_holes: bool) -> None:
-        """Ends an examination with the state that it has derived. The present producer state may know more about the holes."""
-        assert self.damage is not None
-        self.damage.needs_examination = False
-        self.epochs.clear()
-        self.epochs.extend(epochs)
-        if not has_holes:
-            self.producers = producers
-            self.producers_skip_holes = False
-            self._recall_before = None
-        elif self.producers_skip_holes:
-            self.producers.learn_from(producers)
+    def indexes_rebuilt(self) -> None:
+        """Makes the next flush cover every segment, because a scan has replaced their indexes."""
         self._remove_checkpoint()
         self._has_changed = True
-        self._flush.rolled(0)  # The indexes and snapshots of every segment may have changed.
+        self._flush.rolled(0)
         self._want_flush()
-        self.bounds_row.write(self.bounds)
-        self.holes_changed()
-
-    def holes_changed(self) -> None:
-        """Updates `damage` from the holes of the segments, and ends it if there are none."""
-        damage = self.damage
-        if damage is None:
-            return
-        holes = (hole for segment in self._segments for hole in segment.holes)
-        damage.set_holes(holes, start_offset=self.log_start_offset, end_offset=self.log_end_offset)
-        if not damage.holes and not damage.needs_examination:
-            self.damage = None
-        if self.on_damage is not None:
-            self.on_damage(self, None)
-
-    def accept_end(self, *, leader_epoch: int | None) -> None:
-        """Forgets the records that the log has lost at its end, because the partition has a leader again.
-
-        `leader_epoch` is None if another replica leads, from which this log gets the lost markers.
-        """
-        self._check_online()
-        markers, self.lost_markers = self.lost_markers, ()
-        self.expected_end_offset = self.decided_offset = 0
-        self.bounds_row.write(self.bounds)
-        if leader_epoch is not None:
-            for marker in markers:
-                self.append_as_leader(marker.encode(), leader_epoch=leader_epoch, wall_ms=marker.timestamp, origin=AppendOrigin.COORDINATOR)
-
-    def earliest_offset(self) -> int:
-        """Returns the first offset for a consumer. If the oldest segments are missing, that is after them, as in Apache Kafka.
-
-        Raises KAFKA_STORAGE_ERROR while a live replica may have those segments.
-        """
-        return self.log_start_offset if self.damage is None else self.damage.earliest_offset(self.log_start_offset)
-
-    def _read_hole(self, damage: LogDamage, hole: Hole, *, start_offset: int, end_offset: int, is_for_follower: bool) -> LogRead:
-        """Returns what stands for a hole, or raises KAFKA_STORAGE_ERROR if the reader must wait for its records."""
-        if damage.may_skip(hole, log_start_offset=self.log_start_offset, is_for_follower=is_for_follower):
-            end_offset = min(end_offset, hole.end_offset)
-            data = stand_ins(hole, self.epochs, start_offset=start_offset, end_offset=end_offset)
-            return LogRead((data,), len(data), end_offset)
-        if damage.availability is Availability.UNKNOWN or not hole.has_intact_headers or end_offset < hole.end_offset:
-            raise hole.unavailable()
-        # Apache Kafka sends corrupt batches too. The consumer sees the wrong checksum, and decides whether to wait.
-        data = self._segments.at(hole.start_offset).read_bytes(hole.position, hole.end_position - hole.position)
-        return LogRead((data,), len(data), hole.end_offset)
 
     # State.
 
@@ -312,9 +237,16 @@ class PartitionLog:
         """The offsets and sizes that the next process must find."""
         sealed_end_offset = self._segments.active.base_offset
         sealed_bytes = self._segments.bytes_between(start_offset=self.log_start_offset, end_offset=sealed_end_offset)
-        end_offset = max(self.log_end_offset, self.expected_end_offset)
-        index_checksum = self.expected_index_checksum if self.expected_end_offset else self._segments.index_checksum(self.log_start_offset)
-        return LogBounds(self.log_start_offset, end_offset, sealed_end_offset, sealed_bytes, index_checksum, self.decided_offset)
+        oldest = self._retired[0] if self._retired else self._segments[0]
+        return LogBounds(
+            start_offset=self.log_start_offset,
+            end_offset=max(self.log_end_offset, self.damage.expected_end_offset),
+            sealed_end_offset=sealed_end_offset,
+            sealed_bytes=sealed_bytes,
+            index_checksum=self._segments.index_checksum(self.log_start_offset),
+            first_file_offset=oldest.base_offset,
+            restored_end_offset=self.damage.restored_end_offset,
+        )
 
     @property
     def needs_close(self) -> bool:
@@ -388,7 +320,7 @@ class PartitionLog:
             if leader_epoch != self.epochs.latest_epoch:
                 self.epochs.assign(leader_epoch, base_offset)
             if header.producer_id >= 0:
-                self._note_producer(header, extent, marker)
+                self._note_producer(header, base_offset, marker)
         except ApiError:
             raise
         except Exception as error:
@@ -423,6 +355,22 @@ class PartitionLog:
             size_bytes += len(portion.data)
         return AppendResult(first_offset, self.log_end_offset - 1, NO_TIME, False, size_bytes, self.log_start_offset)
 
+    def append_hole(self, records: Buffer) -> None:
+        """Continues the log after a hole of the leader, which is then a hole here too. `records` come from the leader's `read_empty`."""
+        self._check_online()
+        self.roll()
+        missing = self._segments.active
+        with _OfflineOnFailure(self):
+            missing.create_file()  # If this is the first segment, the log would otherwise seem to start later.
+            found = list(batches(records))
+            self._note_replicated(records, found)
+            end_offset = found[-1][1].next_offset
+            missing.reindex([], [Hole(start_offset=self.log_end_offset, end_offset=end_offset)], end_offset=end_offset)
+            self.log_end_offset = end_offset
+            self._roll_at(end_offset)
+            self._segments.active.create_file()
+        self._update_holes()
+
     def roll(self) -> None:
         """Starts a new segment, unless the active segment is empty."""
         if self._segments.active.size_bytes:
@@ -441,21 +389,13 @@ class PartitionLog:
 
     # Reading.
 
-    def read(
-        self,
-        start_offset: int,
-        *,
-        max_bytes: int,
-        end_offset: int | None = None,
-        at_least_one_batch: bool = True,
-        is_for_follower: bool = False,
-    ) -> LogRead:
+    def read(self, start_offset: int, *, max_bytes: int, end_offset: int | None = None, at_least_one_batch: bool = True) -> LogRead:
         """Reads complete batches, from the one that contains `start_offset` up to but excluding the one that contains `end_offset`.
 
         Returns at most `max_bytes`, or one larger batch if `at_least_one_batch` is set. All batches come from one segment, and the caller
         continues at `next_offset`. Raises OFFSET_OUT_OF_RANGE if `start_offset` is outside the log.
 
-        A read ends before a hole. `damage/holes.py` says what a read in a hole returns.
+        A read ends before a hole. In a hole it raises KAFKA_STORAGE_ERROR, unless an operator has accepted the loss of those records.
         """
         if not self.log_start_offset <= start_offset <= self.log_end_offset:
             raise ApiError(
@@ -469,12 +409,14 @@ class PartitionLog:
         segment = self._segments.active
         if start_offset < segment.base_offset:
             segment = self._segments.at(start_offset)
+        for hole in self.damage.holes:
+            if start_offset < hole.start_offset:
+                end = min(end, hole.start_offset)
+            elif start_offset < hole.end_offset:
+                if not self.damage.is_accepted(hole):
+                    raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"{self.topic}-{self.partition} cannot read the offsets {hole}")
+                return self.read_empty(start_offset, end_offset=min(end, hole.end_offset))
         try:
-            if self.damage is not None:
-                hole = next((hole for hole in self.damage.holes if hole.end_offset > start_offset), None)
-                if hole is not None and hole.start_offset <= start_offset:
-                    return self._read_hole(self.damage, hole, start_offset=start_offset, end_offset=end, is_for_follower=is_for_follower)
-                end = end if hole is None else min(end, hole.start_offset)
             data, next_offset = segment.read(start_offset, end_offset=end, max_bytes=max_bytes, at_least_one_batch=at_least_one_batch)
         except (DiskError, CorruptRecord):  # Entering the context only here saves three calls per fetch.
             with _DamagedOnFailure(self):
@@ -483,9 +425,21 @@ class PartitionLog:
             return LogRead((), 0, start_offset)
         return LogRead((data,), len(data), next_offset)
 
+    def read_empty(self, start_offset: int, *, end_offset: int) -> LogRead:
+        """Returns batches without records for a part of a hole, with which a reader passes it."""
+        aborts = self.aborted_transactions(start_offset, end_offset)
+        data = empty_batches(start_offset=start_offset, end_offset=end_offset, epochs=self.epochs, aborts=aborts, producers=self.producers)
+        return LogRead((data,), len(data), end_offset)
+
+    def read_unchecked(self, header: BatchHeader, position: int) -> LogRead:
+        """Returns a batch of a hole as it is stored."""
+        with _OfflineOnFailure(self):
+            data = self._segments.at(header.base_offset).read_batch(position, header)
+        return LogRead((data,), len(data), header.next_offset)
+
     def verify_batch(self, offset: int) -> None:
         """Requests an examination and raises KAFKA_STORAGE_ERROR if the batch at `offset` is corrupt. `read` may not notice that."""
-        if self.damage is not None and self.damage.hole_at(offset) is not None:
+        if self.damage.hole_at(offset) is not None:
             return
         with _DamagedOnFailure(self):
             self._segments.at(offset).verify_batch(offset, may_have_gaps=self.has_gaps)
@@ -520,7 +474,11 @@ class PartitionLog:
 
     # Truncation and deletion.
 
-    def truncate_to(self, offset: int) -> bool:
+    def new_stray_log(self, why: str, observe: Callable[[ObservedEvent], None]) -> StrayLog:
+        """Returns a place for records that must leave this log, although there is no reason to delete them."""
+        return StrayLog(self._disk, self.directory, why=why, observe=observe)
+
+    def truncate_to(self, offset: int, disposal: Disposal) -> bool:
         """Removes all records at or above `offset`, including the whole batch that contains it. Returns whether anything was removed."""
         self._check_online()
         self._has_changed = True
@@ -528,19 +486,16 @@ class PartitionLog:
             self.epochs.truncate_from_end(offset)  # Also drops an epoch without records, which the next leader's log does not have.
             return False
         if offset <= self.log_start_offset:
-            self.truncate_fully_and_start_at(offset)
+            self.truncate_fully_and_start_at(offset, disposal)
             return True
         if offset < self._checkpoint_offset:
             self._remove_checkpoint()
         self._lower_recovery_point(max(segment.base_offset for segment in self._segments if segment.base_offset <= offset))
-        self.decided_offset = 0
         self.bounds_row.write(LogBounds(start_offset=self.log_start_offset))
         with _OfflineOnFailure(self):
-            while self._segments.active.base_offset > offset:
-                self._segments.drop_last()
-            end_offset = self._segments.truncate_active(offset)
+            end_offset = self._segments.truncate_to(self._disk, offset, disposal)
             if end_offset <= self.log_start_offset:  # The removed batch contained the log start offset.
-                self.truncate_fully_and_start_at(self.log_start_offset)
+                self.truncate_fully_and_start_at(self.log_start_offset, disposal)
                 return True
             self.log_end_offset = end_offset
             self.bounds_row.write(self.bounds)
@@ -549,45 +504,48 @@ class PartitionLog:
             producer_snapshots.delete_after(self._disk, self.directory, self.log_end_offset)
             if self.producers.last_change_offset >= self.log_end_offset:
                 self.reload_producers()
-        self.holes_changed()
+        self._update_holes()
         self._flush.truncated(self._segments.active.base_offset)
         self._want_flush()
         return True
 
-    def truncate_fully_and_start_at(self, offset: int) -> None:
+    def truncate_fully_and_start_at(self, offset: int, disposal: Disposal) -> None:
         """Removes all records, and restarts the empty log at `offset`."""
         self._check_online()
         self._has_changed = True
         self._remove_checkpoint()
         self._lower_recovery_point(0)
-        self.decided_offset = 0
         self.bounds_row.write(LogBounds(start_offset=max(offset, self.log_start_offset)))
         with _OfflineOnFailure(self):
             self.remove_retired(below_offset=self.log_start_offset)  # The new segment may have the same name as one of them.
             self.log_start_offset = self.log_end_offset = offset
+            self.deleted_end_offset = min(self.deleted_end_offset, offset)
             self.clean_end_offset = 0
-            self._segments.replace_all(LogSegment(self._disk, self.directory, offset))
+            self._segments.replace_all(self._disk, LogSegment(self._disk, self.directory, offset), disposal)
             self._segments.active.create_file()  # The file name tells the next startup where the log begins.
             self.bounds_row.write(self.bounds)
             self.epochs.clear()
             self.producers.clear()
             producer_snapshots.delete_all(self._disk, self.directory)
-        self.holes_changed()
+        self._update_holes()
         self._flush.truncated(offset)
         self._want_flush()
 
     def advance_log_start(self, offset: int) -> bool:
-        """Advances the log start offset, for DeleteRecords or to follow the leader. Returns whether it moved. Raises if it is past the log
-        end.
+        """Deletes the records below `offset`, for retention, for DeleteRecords or to follow the leader. Returns whether that is news.
+
+        Raises OFFSET_OUT_OF_RANGE if `offset` is past the log end.
         """
         if offset > self.log_end_offset:
             raise ApiError(ErrorCode.OFFSET_OUT_OF_RANGE, f"Cannot start the log at {offset}: it ends at {self.log_end_offset}")
-        if offset <= self.log_start_offset:
+        if offset <= self.deleted_end_offset:
             return False
-        self.log_start_offset = offset
+        self.deleted_end_offset = offset
+        self.log_start_offset = max(self.log_start_offset, offset)
+        self.damage.restored_end_offset = 0
         self.bounds_row.write(self.bounds)
         self.epochs.truncate_from_start(offset)
-        self.holes_changed()
+        self._update_holes()
         return True
 
     def retention(self, wall_ms: int, high_watermark: int) -> int:
@@ -611,7 +569,7 @@ class PartitionLog:
             if count == len(self._segments):
                 self.roll()
                 self._segments.active.create_file()  # Only this file tells the next startup where the log continues.
-            self.advance_log_start(max(self._segments[count].base_offset, self.log_start_offset))
+            self.advance_log_start(self._segments[count].base_offset)
             for index in range(count):
                 producer_snapshots.delete(self._disk, self.directory, self._segments[index].base_offset)
             self._retired += self._segments.take_first(count)
@@ -621,8 +579,22 @@ class PartitionLog:
         """Renames the files of the segments below an offset that retention removed. Returns their paths, for later deletion."""
         retired = [segment for segment in self._retired if segment.next_offset <= below_offset]
         del self._retired[: len(retired)]
+        if not retired:
+            return []
+        self._has_changed = True  # A graceful shutdown must make the renames durable. Otherwise the files would seem to be restored.
         with _OfflineOnFailure(self):
-            return [path for segment in retired for path in segment.retire()]
+            for segment in retired:
+                segment.close()
+            # Each `.log` file is renamed first, because startup treats index files without one as leftovers of a deletion.
+            paths = [path for segment in retired for path in segment.paths if self._disk.exists(path)]
+            for path in paths:
+                rename_for_deletion(self._disk, path, path + DELETED_SUFFIX, Reason.RETENTION)
+        self.bounds_row.write(self.bounds)
+        return [path + DELETED_SUFFIX for path in paths]
+
+    def _update_holes(self) -> None:
+        with _OfflineOnFailure(self):
+            self.damage.update(start_offset=self.log_start_offset, end_offset=self.log_end_offset)
 
     def _lower_recovery_point(self, offset: int) -> None:
         """Lowers the recovery point before a truncation. Otherwise recovery would trust rewritten data that is not durable.
@@ -655,7 +627,7 @@ class PartitionLog:
             self.bounds_row.write(self.bounds)
             for segment in old[1:]:
                 producer_snapshots.delete(self._disk, self.directory, segment.base_offset)
-        self.holes_changed()
+        self._update_holes()
         return cleaned
 
     # Durability.
@@ -745,7 +717,6 @@ class PartitionLog:
         first_offset = min(self._segments[0].base_offset, self.log_start_offset)
         start_offset = producer_snapshots.load_newest(self._disk, self.directory, self.producers, first_offset, self.log_end_offset)
         self._recall_before = start_offset if len(self.producers) else None
-        self.producers_skip_holes = any(hole.end_offset > start_offset for segment in self._segments for hole in segment.holes)
         yield from replaying_producers(
             self._segments,
             self.producers,
@@ -756,10 +727,7 @@ class PartitionLog:
         )
 
     def _write_snapshot(self, end_offset: int) -> None:
-        """Writes a producer snapshot, unless a hole may still reveal an open transaction. The snapshot would seem to prove its end."""
-        may_be_filled = self.damage is not None and self.damage.availability is not Availability.LOST
-        if not (self.producers_skip_holes and may_be_filled):
-            producer_snapshots.write(self._disk, self.directory, self.producers, end_offset)
+        producer_snapshots.write(self._disk, self.directory, self.producers, end_offset)
 
     def _checked(self, header: BatchHeader) -> AppendedBatch | None:
         """Calls `ProducerStates.check`. Before rejecting a sequence number, it looks up the batches that the snapshot omitted and checks
@@ -870,37 +838,29 @@ class PartitionLog:
         if not portion.is_dense:
             self.note_gaps()
         self._write(portion.data, portion.extents)
-        for (position, header), extent in zip(portion.found, portion.extents):  # noqa: B905 - a keyword would double the cost of zip
+        self._note_replicated(portion.data, portion.found)
+
+    def _note_replicated(self, records: Buffer, found: Sequence[tuple[int, BatchHeader]]) -> None:
+        """Updates the leader epochs and the producer state for batches of the leader, given their positions and headers."""
+        for position, header in found:
             if header.partition_leader_epoch != self.epochs.latest_epoch and header.partition_leader_epoch != NO_EPOCH:
                 self.epochs.assign(header.partition_leader_epoch, header.base_offset)
             if header.producer_id >= 0 and not self._unsafe_skip_producer_state:
-                marker = read_end_transaction_marker(portion.data, position) if header.attributes & CONTROL_FLAG else None
-                self._note_producer(header, extent, marker)
-            if header.base_sequence == STAND_IN_SEQUENCE and is_stand_in(header):
-                self._note_stand_in(header)
+                marker = read_end_transaction_marker(records, position) if header.attributes & CONTROL_FLAG else None
+                self._note_producer(header, header.base_offset, marker)
 
-    def _note_stand_in(self, header: BatchHeader) -> None:
-        """Records the leader's hole as a hole of this log. The examination finds its position."""
-        self._suspect([self._segments.active], None)
-        self.producers_skip_holes = True
-        assert self.damage is not None
-        self.damage.holes.append(Hole(start_offset=header.base_offset, end_offset=header.next_offset, position=0, end_position=0))
-
-    def _note_producer(self, header: BatchHeader, extent: Extent, marker: EndTransactionMarker | None) -> None:
+    def _note_producer(self, header: BatchHeader, base_offset: int, marker: EndTransactionMarker | None) -> None:
         if not header.attributes & CONTROL_FLAG:
-            self.producers.appended(header, extent.base_offset, extent.last_offset)
+            self.producers.appended(header, base_offset, base_offset + header.last_offset_delta)
         elif marker is not None:
-            aborted = self.producers.marker_appended(header, extent.last_offset, marker)
-            self.decided_offset = self.producers.first_open_offset(default=extent.last_offset)
-            if aborted is None:
-                self.bounds_row.set_decided_offset(self.decided_offset)
-            else:
+            aborted = self.producers.marker_appended(header, base_offset + header.last_offset_delta, marker)
+            if aborted is not None:
                 with _OfflineOnFailure(self):
                     self._segments.active.transaction_index.append(aborted)
                 self.bounds_row.write(self.bounds)
 
     def _duplicate(self, known: AppendedBatch, size_bytes: int) -> AppendResult:
-        if self.damage is not None and self.damage.hole_at(known.base_offset) is not None:
+        if self.damage.hole_at(known.base_offset) is not None:
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"The first copy of this batch, at offset {known.base_offset}, cannot be read")
         # Like Apache Kafka, this reports the batch's timestamp as the append time, whatever the timestamp type of the topic.
         return AppendResult(

@@ -9,7 +9,6 @@ Sources: Apache Kafka's file formats.
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Collection
 
 from raftkafka.base.disk import Disk, write_new_file
@@ -41,17 +40,6 @@ def load_newest(disk: Disk, directory: str, producers: ProducerStates, start_off
             else:
                 return offset
     return start_offset
-
-
-def load_first_from(disk: Disk, directory: str, start_offset: int) -> ProducerStates | None:
-    """Returns the state in the oldest intact snapshot at or above `start_offset`, or None if there is none."""
-    producers = ProducerStates()
-    for offset in _offsets(disk, directory):
-        if offset >= start_offset:
-            with contextlib.suppress(CorruptRecord):
-                producers.load(disk.read_file(_path(directory, offset)), offset)
-                return producers
-    return None
 
 
 def delete(disk: Disk, directory: str, offset: int) -> None:

@@ -90,11 +90,6 @@ class ProducerEntry:
         return self.batches[-1].last_sequence if self.batches else NO_SEQUENCE
 
 
-def _progress(entry: ProducerEntry) -> tuple[int, int]:
-    """Returns a value that increases with each batch of a producer."""
-    return entry.producer_epoch, entry.batches[-1].last_offset if entry.batches else NO_OFFSET
-
-
 class ProducerStates:
     """The state of all producers of one log."""
 
@@ -175,10 +170,6 @@ class ProducerStates:
         """Returns the (producer id, first offset) of each open transaction, oldest first."""
         return [(producer_id, first_offset) for first_offset, producer_id in self._ongoing.items()] if self._ongoing else []
 
-    def first_open_offset(self, *, default: int) -> int:
-        """Returns the first offset of the oldest open transaction, or `default` if there is none."""
-        return next(iter(self._ongoing), default)
-
     def check_marker(self, header: BatchHeader, marker: EndTransactionMarker, *, has_own_epoch: bool = False) -> None:
         """Validates a transaction marker. Raises `ApiError` for a stale producer epoch or coordinator epoch.
 
@@ -232,35 +223,26 @@ class ProducerStates:
             entry.batches.clear()
         entry.coordinator_epoch = marker.coordinator_epoch
         entry.last_timestamp = header.max_timestamp
-        self.last_change_offset = offset
         first_offset = entry.transaction_first_offset
-        if first_offset == NO_OFFSET:
+        self.end_transaction(header.producer_id, offset)
+        if first_offset == NO_OFFSET or marker.control_type is not ControlType.ABORT:
             return None
-        entry.transaction_first_offset = NO_OFFSET
-        self._ongoing.pop(first_offset, None)
-        stable = self.first_open_offset(default=offset + 1)
-        self._unreplicated[first_offset] = offset
-        if marker.control_type is not ControlType.ABORT:
-            return None
-        return AbortedTransaction(header.producer_id, first_offset, offset, stable)
+        return AbortedTransaction(header.producer_id, first_offset, offset, next(iter(self._ongoing), offset + 1))
+
+    def end_transaction(self, producer_id: int, marker_offset: int) -> None:
+        """Ends the open transaction of a producer, if it has one."""
+        self.last_change_offset = marker_offset
+        entry = self._entries.get(producer_id)
+        if entry is not None and entry.transaction_first_offset != NO_OFFSET:
+            self._ongoing.pop(entry.transaction_first_offset, None)
+            self._unreplicated[entry.transaction_first_offset] = marker_offset
+            entry.transaction_first_offset = NO_OFFSET
 
     def forget_open_transactions(self) -> None:
         """Makes each open transaction begin with its next batch, if it has one."""
         for producer_id in self._ongoing.values():
             self._entries[producer_id].transaction_first_offset = NO_OFFSET
         self._ongoing = {}
-
-    def learn_from(self, other: ProducerStates) -> None:
-        """Adds the later batches and the open transactions of a state that has seen other parts of the same log."""
-        for entry in other.entries:
-            own = self._entries.setdefault(entry.producer_id, entry)
-            if _progress(own) < _progress(entry):
-                self._entries[entry.producer_id] = entry
-            elif entry.has_open_transaction:
-                own.transaction_first_offset = entry.transaction_first_offset
-        ongoing = [(each.transaction_first_offset, each.producer_id) for each in self.entries if each.has_open_transaction]
-        self._ongoing = dict(sorted(ongoing))
-        self.last_change_offset = max(self.last_change_offset, other.last_change_offset)
 
     def first_unstable_offset(self, high_watermark: int) -> int | None:
         """Returns the first offset of the oldest transaction that has no marker below the high watermark, or None."""

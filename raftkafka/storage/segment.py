@@ -89,7 +89,6 @@ class LogSegment:
         "base_offset",
         "first_timestamp",
         "holes",
-        "is_suspect",
         "log_path",
         "max_timestamp",
         "max_timestamp_offset",
@@ -119,8 +118,6 @@ class LogSegment:
         self.size_bytes = 0
         self.holes: Sequence[Hole] = ()
         """The parts of the segment that cannot be read, in order. Lookups and reads pass over them."""
-        self.is_suspect = False
-        """Whether the segment may have other holes, and needs a scan."""
         self.first_timestamp = NO_TIMESTAMP
         self.max_timestamp = NO_TIMESTAMP
         self.max_timestamp_offset = base_offset
@@ -338,21 +335,25 @@ class LogSegment:
         """Returns the max timestamp of the first batch, or `NO_TIMESTAMP` if the segment is empty."""
         return next((header.max_timestamp for _, header in self.walk()), NO_TIMESTAMP)
 
-    def truncate_to(self, offset: int) -> int:
-        """Removes the batch that contains `offset` and all later batches. Returns the new end offset."""
+    def truncation_point(self, offset: int) -> tuple[int, int]:
+        """Returns the position and the offset of the first batch or hole that a truncation to `offset` removes."""
         position, base_offset = self.find(offset)
         for hole in reversed(self.holes):  # A segment that is appended to ends with a batch.
             if hole.position <= position <= hole.end_position:
                 position, base_offset = hole.position, hole.start_offset
+        return position, base_offset
+
+    def truncate_to(self, offset: int) -> None:
+        """Removes the batch that contains `offset` and all later batches. Only `removal.py` calls this."""
+        position, base_offset = self.truncation_point(offset)
         if position < self.size_bytes or self.next_offset > offset or self.holes:
             if position < self.size_bytes or self.holes:
                 self.truncate_at_position(position, end_offset=min(offset, base_offset))
             self.next_offset = self._last_batch_end()  # Compaction may have left a gap before the truncation point.
             self._forget_boundaries()
-        return self.next_offset
 
     def truncate_at_position(self, position: int, *, end_offset: int) -> None:
-        """Truncates the file at `position`, which is the start of a batch or of a hole. The segment then ends at `end_offset`."""
+        """Truncates the file at `position`, the start of a batch or of a hole at `end_offset`. Only `removal.py` calls this."""
         self._open(create=bool(self.holes)).truncate(position)
         self.holes = [hole for hole in self.holes if hole.position < position]
         self._end_at(position, end_offset)
@@ -365,7 +366,6 @@ class LogSegment:
     def reindex(self, entries: Sequence[IndexEntry], holes: Sequence[Hole], *, end_offset: int) -> None:
         """Replaces the holes, the offset index and the time index with those that a scan of the whole segment has found."""
         self.holes = holes
-        self.is_suspect = False
         self.next_offset = end_offset
         self._unverified_start = self._unverified_end = 0
         self._forget_boundaries()
@@ -461,25 +461,6 @@ class LogSegment:
         if self._file is not None:
             self._file.close()
             self._file = None
-
-    def retire(self) -> list[str]:
-        """Closes the segment and renames its files with the `.deleted` suffix. Returns the new paths, for later deletion.
-
-        The `.log` file is renamed first, because startup treats index files without one as leftovers of a deletion.
-        """
-        self.close()
-        retired = []
-        for path in self.paths:
-            if self._disk.exists(path):
-                self._disk.rename(path, path + DELETED_SUFFIX)
-                retired.append(path + DELETED_SUFFIX)
-        return retired
-
-    def delete(self) -> None:
-        """Closes the segment and removes its files."""
-        self.close()
-        for path in self.paths:
-            self._disk.delete(path)
 
     def _read(self, position: int, length: int) -> bytes:
         file = self._file

@@ -11,10 +11,12 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 
+from raftkafka.base.disk import Disk
 from raftkafka.config.topic import LogConfig
 from raftkafka.storage.batches.times import TimedRecord
 from raftkafka.storage.index import combined_checksum
 from raftkafka.storage.record_batch import NO_TIMESTAMP
+from raftkafka.storage.removal import Disposal, remove_segment, truncate_segment
 from raftkafka.storage.segment import LogSegment
 
 
@@ -92,26 +94,24 @@ class SegmentList:
         self._bases.append(segment.base_offset)
         self.active = segment
 
-    def replace_all(self, segment: LogSegment) -> None:
-        """Deletes all segments, newest first, and makes this segment the only one."""
+    def replace_all(self, disk: Disk, segment: LogSegment, disposal: Disposal) -> None:
+        """Removes all segments, newest first, and makes this segment the only one."""
         self.version += 1
         while self._segments:
-            self._segments.pop().delete()
+            remove_segment(disk, self._segments.pop(), disposal)
         self._segments = [segment]
         self._bases = [segment.base_offset]
         self.active = segment
 
-    def drop_last(self) -> None:
-        """Deletes the active segment; the one before it becomes active."""
+    def truncate_to(self, disk: Disk, offset: int, disposal: Disposal) -> int:
+        """Removes the batch that contains `offset` and all later batches, newest first. Returns the new end offset."""
         self.version += 1
-        self._segments.pop().delete()
-        self._bases.pop()
-        self.active = self._segments[-1]
-
-    def truncate_active(self, offset: int) -> int:
-        """Truncates the active segment at the batch that contains `offset`, and returns the new end offset."""
-        self.version += 1
-        return self.active.truncate_to(offset)
+        while self.active.base_offset > offset:
+            remove_segment(disk, self._segments.pop(), disposal)
+            self._bases.pop()
+            self.active = self._segments[-1]
+        truncate_segment(self.active, offset, disposal)
+        return self.active.next_offset
 
     def replace(self, old: Sequence[LogSegment], cleaned: LogSegment) -> None:
         """Replaces adjacent segments, whose files are already gone, with one segment."""

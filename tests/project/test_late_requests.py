@@ -17,7 +17,7 @@ import pytest
 
 import raftkafka.broker
 import tests.late_requests
-from raftkafka.broker.handlers import add_partitions_to_txn, list_offsets, read_replica, share_group_state, write_txn_markers
+from raftkafka.broker.handlers import add_partitions_to_txn, list_offsets, share_group_state, write_txn_markers
 from raftkafka.broker.network.authentication import Authenticator
 from raftkafka.broker.network.inter_broker_client import InterBrokerClient
 from raftkafka.broker.network.peer_identity import SASL_KEYS
@@ -62,7 +62,6 @@ HANDLERS: dict[Message, list[Callable[..., object]]] = {
     **{reply: [ControllerChannel.reply] for reply in get_args(ControlReply)},
     ApiKey.FETCH: [record_follower_progress, LeaderFetcher.response],
     ApiKey.LIST_OFFSETS: [list_offsets.handle, InterBrokerClient.link_frame],
-    ApiKey.READ_REPLICA: [read_replica.handle, InterBrokerClient.link_frame],
     ApiKey.ADD_PARTITIONS_TO_TXN: [add_partitions_to_txn._handle_many, InterBrokerClient.link_frame],
     ApiKey.WRITE_TXN_MARKERS: [write_txn_markers.handle, InterBrokerClient.link_frame],
     **{key: [share_group_state.handle, InterBrokerClient.link_frame] for key in SHARE_STATE_KEYS},

@@ -18,6 +18,7 @@ from raftkafka.config.broker import BrokerSettings
 from raftkafka.metadata.records import PartitionChangeRecord
 from raftkafka.simulation.components.replication.world import KEY, SETTLE_MS, Node, Response, World, batch
 from raftkafka.storage.record_batch import patch_offset_and_epoch
+from raftkafka.storage.removal import Reason
 
 
 def world_with_blocked_fetches(*, nodes: int = 3, settings: BrokerSettings | None = None) -> World:
@@ -180,7 +181,7 @@ def test_gap_at_the_start_of_the_leaders_log_does_not_acknowledge_records() -> N
     compacted = batch("z")
     patch_offset_and_epoch(compacted, 0, base_offset=5, leader_epoch=1)
     log = world[2].partition().log
-    log.truncate_fully_and_start_at(1)
+    log.truncate_fully_and_start_at(1, Reason.DIVERGENCE)
     log.append_as_follower(compacted)
     world.elect(2, isr=(2,))
     world[2].partition().high_watermark = 6

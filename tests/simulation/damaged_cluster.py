@@ -17,7 +17,6 @@ from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.machine import Machine
 from raftkafka.simulation.world import World
 from raftkafka.storage.checkpoints import encode_leader_epochs
-from raftkafka.storage.damage.holes import Availability
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import HEADER_SIZE, Record, batches, build_batch, decode_records
 
@@ -76,13 +75,13 @@ class DamagedCluster:
         assert self.world.run_until(condition, timeout_ms=TIMEOUT_MS), "\n".join(self.lines[-40:])
 
     def wait_until_healthy(self) -> None:
-        """Waits until every node serves, and knows that all replicas are in sync, and has filled the holes that it can fill."""
+        """Waits until every node serves, and knows that all replicas are in sync, and has no damaged log."""
 
         def is_healthy(components: Components) -> bool:
             partition = components.services.image.partition(self.key)
             is_in_service = components.lifecycle is not None and components.lifecycle.is_in_service
             log = components.logs.get(self.key)
-            if log is not None and log.damage is not None and log.damage.availability is not Availability.LOST:
+            if log is not None and (log.damage.is_damaged or log.damage.needs_examination):
                 return False
             return is_in_service and partition is not None and len(partition.isr) == len(partition.replicas)
 

@@ -13,6 +13,7 @@ from raftkafka.simulation.invariants import Invariants
 from raftkafka.simulation.workload.clients import Clients
 from raftkafka.simulation.workload.settings import WorkloadSettings
 from raftkafka.simulation.world import Violation, World, WorldSettings
+from raftkafka.storage.removal import Reason
 
 SETTINGS = WorkloadSettings(topics=1, partitions=1, producers=1, consumers=1, group_members=1, admin_interval_ms=0, acks_one_share=0.0)
 
@@ -79,7 +80,7 @@ def forget_a_member_of_the_isr(small: SmallWorld) -> None:
 
 def truncate_the_leaders_log(small: SmallWorld) -> None:
     partition = small.partition(leads=True)
-    partition.log.truncate_to(1)
+    partition.log.truncate_to(1, Reason.DIVERGENCE)
     partition.high_watermark = 0
 
 

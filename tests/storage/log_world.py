@@ -11,7 +11,6 @@ from raftkafka.base.observed import ObservedEvent
 from raftkafka.base.scheduler import run_to_completion
 from raftkafka.config.topic import LogConfig
 from raftkafka.simulation.disk import SimDisk
-from raftkafka.storage.damage.holes import Availability
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.partition_log import AppendResult, PartitionLog
 from raftkafka.storage.producers import AppendOrigin
@@ -135,11 +134,9 @@ class LogWorld:
         self.power_failure(0)
 
     def give_up_holes(self) -> list[tuple[int, int]]:
-        """Examines the log, and lets readers skip its holes, as on a partition's only replica. Returns their offset ranges."""
+        """Examines the log, and accepts the loss of its holes, as an operator can. Returns their offset ranges."""
         run_to_completion(self.manager.examining(self.log))
-        if self.log.damage is None:
-            return []
-        self.log.damage.availability = Availability.LOST
+        self.log.damage.accept_loss()
         return [(hole.start_offset, hole.end_offset) for hole in self.log.damage.holes]
 
     def power_failure(self, seed: int) -> None:

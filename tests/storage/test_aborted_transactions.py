@@ -10,6 +10,7 @@ from raftkafka.config.topic import LogConfig
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.storage.index import AbortedTransaction, TransactionIndex
 from raftkafka.storage.record_batch import ControlType
+from raftkafka.storage.removal import Reason
 from tests.executed_lines import executed_lines
 from tests.storage.log_world import KEY, LogWorld
 
@@ -30,7 +31,7 @@ def test_lookup_agrees_with_a_full_scan_also_after_truncation(segment_bytes: int
             end = start + rng.choice((1, 5, 300))
             expected = [each for each in aborted if each.last_offset >= start and each.first_offset < end]
             assert world.log.aborted_transactions(start, end) == expected
-        world.log.truncate_to(500)
+        world.log.truncate_to(500, Reason.DIVERGENCE)
 
 
 def test_lookup_does_not_pass_over_the_transactions_before_its_range() -> None:

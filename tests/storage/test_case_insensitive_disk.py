@@ -15,6 +15,7 @@ from raftkafka.storage.directories.meta_properties import MetaProperties, write_
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import decode_records
+from raftkafka.storage.removal import Reason
 from tests.storage.log_world import SMALL, execute_effects, produced
 
 CONFIG = attrs.evolve(SMALL, file_delete_delay_ms=50)
@@ -105,7 +106,7 @@ def test_a_topic_does_not_take_the_directory_of_the_metadata_log() -> None:
     broker.disk.make_dir("a/__cluster_metadata-0")
     broker.disk.replace_file("a/__cluster_metadata-0/vote", b"1")
     broker.create("__CLUSTER_METADATA")
-    broker.logs.delete(broker.keys["__CLUSTER_METADATA"], 0)
+    broker.logs.delete(broker.keys["__CLUSTER_METADATA"], 0, Reason.TOPIC_DELETION)
     broker.run(5)
     assert broker.disk.list_dir("a/__cluster_metadata-0") == ["vote"]
 
@@ -131,7 +132,7 @@ def test_creation_deletion_moves_and_restarts_keep_every_topic_intact(seed: int)
         if topic not in broker.keys or action == "create":
             broker.create(topic)
         elif action == "delete":
-            broker.logs.delete(broker.keys.pop(topic), broker.now_ms)
+            broker.logs.delete(broker.keys.pop(topic), broker.now_ms, Reason.TOPIC_DELETION)
         elif action == "stray":
             broker.logs.set_aside(broker.keys.pop(topic), broker.now_ms, why="a test")
         elif action == "move":

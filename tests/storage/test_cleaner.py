@@ -9,6 +9,7 @@ from raftkafka.base.errors import ApiError
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.storage.batches.compression import Compression
 from raftkafka.storage.record_batch import DELETE_HORIZON_FLAG, ControlType
+from raftkafka.storage.removal import Reason
 from tests.storage.compact_world import DELETE_RETENTION_MS, SMALL, CompactWorld, PowerFailure
 
 
@@ -291,12 +292,12 @@ def test_truncation_retention_and_deletion_abort_a_round_without_leftovers() -> 
             world.pass_time(2)
         assert world.manager.cleaner.cleaning is not None
         if disturb == "truncate":
-            world.log.truncate_to(1950)
+            world.log.truncate_to(1950, Reason.DIVERGENCE)
         elif disturb == "drop":
             world.log.advance_log_start(500)
             world.log.retention(world.wall_ms, 1900)
         else:
-            world.manager.delete(world.log.key, world.now_ms)
+            world.manager.delete(world.log.key, world.now_ms, Reason.TOPIC_DELETION)
         for _ in range(3):
             world.pass_time(2)
         if disturb == "delete":

@@ -11,6 +11,7 @@ from raftkafka.coordinator.records import decode_batches
 from raftkafka.group.records import CommittedOffset, offset_record
 from raftkafka.group.state import GroupState
 from raftkafka.storage.record_batch import ControlType
+from raftkafka.storage.removal import Reason
 from tests.storage.compact_world import DELETE_RETENTION_MS, SMALL, CompactWorld
 
 PRODUCER = 5
@@ -129,7 +130,7 @@ def test_after_a_restart_a_transaction_whose_marker_is_not_replicated_replaces_n
     else:
         world.restart()
     world.clean()
-    world.log.truncate_to(marker_offset)
+    world.log.truncate_to(marker_offset, Reason.DIVERGENCE)
     assert world.committed_values() == {b"k": b"committed"}
     world.end_transaction(COMMIT, PRODUCER)
     world.high_watermark = None
@@ -144,7 +145,7 @@ def test_a_round_ends_when_a_marker_that_it_relies_on_is_truncated() -> None:
     marker_offset = world.end_transaction(COMMIT, PRODUCER).base_offset
     while world.manager.cleaner.cleaning is None:
         world.pass_time(5)
-    world.log.truncate_to(marker_offset)
+    world.log.truncate_to(marker_offset, Reason.DIVERGENCE)
     world.clean(roll=False)
     assert world.committed_values() == {b"k": b"committed"}
 

@@ -15,6 +15,7 @@ from hypothesis import strategies as st
 
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.storage.record_batch import ControlType
+from raftkafka.storage.removal import Reason
 from tests.storage.compact_world import DELETE_RETENTION_MS, CompactWorld, PowerFailure
 
 PRODUCERS = (11, 12, 13)
@@ -101,7 +102,7 @@ class Run:
             self.world.pass_time(5)
 
     def truncate(self) -> None:
-        self.world.log.truncate_to(self.high_watermark)
+        self.world.log.truncate_to(self.high_watermark, Reason.DIVERGENCE)
         del self.entries[self.high_watermark :]
         self.world.pass_time(1)
 

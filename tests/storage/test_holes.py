@@ -18,6 +18,7 @@ from raftkafka.storage.bounds_file import BOUNDS_FILE
 from raftkafka.storage.damage.holes import Availability
 from raftkafka.storage.damage.patch import Patch
 from raftkafka.storage.record_batch import HEADER_SIZE, ControlType, batches, crc_matches
+from raftkafka.storage.removal import Reason
 from tests.storage.compact_world import CompactWorld
 from tests.storage.log_world import DIRECTORY, KEY, SMALL, LogWorld, replicated
 
@@ -248,7 +249,7 @@ def test_transaction_that_was_open_stays_open_when_the_log_loses_its_end(is_mark
     world = LogWorld(ONE_SEGMENT)
     marker_offset = write_transaction(world, b"first", ControlType.COMMIT if is_marker_truncated else None, sequence=0)
     if is_marker_truncated:
-        world.log.truncate_to(marker_offset)
+        world.log.truncate_to(marker_offset, Reason.DIVERGENCE)
     path, position = place_of(world, world.append(b"unrelated").base_offset)
     stop(world, "killed")
     world.disk.shorten_externally(path, position)
@@ -408,7 +409,7 @@ def test_truncation_at_a_hole_leaves_a_log_that_continues(offset: int) -> None:
     path, position = place_of(world, 5)
     world.disk.flip_bit(path, position + HEADER_SIZE)
     world.restart()
-    world.log.truncate_to(offset)
+    world.log.truncate_to(offset, Reason.DIVERGENCE)
     end_offset = world.log.log_end_offset
     assert end_offset == (5 if offset == 6 else offset)
     world.append(b"next", epoch=3)

@@ -18,6 +18,7 @@ from raftkafka.storage.bounds_file import BOUNDS_FILE
 from raftkafka.storage.cleaner import log_cleaner as cleaner
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.record_batch import ControlType
+from raftkafka.storage.removal import Reason
 from tests.storage.compact_world import SMALL, CompactWorld, PowerFailure
 from tests.storage.test_cleaner_transactions import PRODUCER, send
 
@@ -95,7 +96,7 @@ def shut_down(world: CompactWorld) -> None:
 
 def truncate(world: CompactWorld) -> None:
     """Cancels a round of the cleaner in a process that continues."""
-    world.log.truncate_to(world.append((b"a", b"unreplicated")).base_offset)
+    world.log.truncate_to(world.append((b"a", b"unreplicated")).base_offset, Reason.DIVERGENCE)
     world.process_pending()
     world.clean(roll=False)
 
@@ -210,7 +211,7 @@ def test_interrupted_deletion_of_segments_and_of_another_log_loses_nothing_else(
     def prepare() -> CompactWorld:
         world = durable_log(CompactWorld(attrs.evolve(SMALL, file_delete_delay_ms=10), BrokerSettings(log_cleaner_enable=False)))
         world.manager.create(other, "other", world.config, world.now_ms)
-        world.manager.delete(other, world.now_ms)
+        world.manager.delete(other, world.now_ms, Reason.TOPIC_DELETION)
         world.log.advance_log_start(world.log.segments[1].base_offset)
         world.manager.retention.begin()
         return world

@@ -14,6 +14,7 @@ from raftkafka.storage.bounds_file import BOUNDS_FILE, MIN_ROWS, BoundsFile, Log
 from raftkafka.storage.checkpoints import LOG_START_OFFSET_FILE
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.record_batch import HEADER_SIZE
+from raftkafka.storage.removal import Reason
 from tests.storage.compact_world import CompactWorld
 from tests.storage.log_world import DIRECTORY, KEY, LogWorld
 
@@ -42,15 +43,15 @@ def test_rows_stay_writable_after_the_file_has_grown(tmp_path: Path) -> None:
 def test_records_that_the_broker_removes_itself_are_not_missed(change: str) -> None:
     world = filled()
     if change == "truncate":
-        world.log.truncate_to(9)
+        world.log.truncate_to(9, Reason.DIVERGENCE)
     elif change == "restart":
-        world.log.truncate_fully_and_start_at(100)
+        world.log.truncate_fully_and_start_at(100, Reason.DIVERGENCE)
     elif change == "delete records":
         world.log.advance_log_start(20)
         assert world.log.retention(2_000, 30) > 0
         world.log.remove_retired(below_offset=world.log.log_start_offset)
     else:
-        world.manager.delete(KEY, 0)
+        world.manager.delete(KEY, 0, Reason.TOPIC_DELETION)
         world.manager.create(KEY._replace(topic_id=bytes(16)), "events", world.config, 0)
     world.disk.kill()
     manager = LogManager(disk=world.disk, log_dirs=["data"])
@@ -79,7 +80,7 @@ def test_late_start_after_a_power_failure_is_a_hole_unless_the_broker_restarted_
     """The power failure has kept the checkpoint of the recovery point, but not that of the log start offset."""
     world = LogWorld()
     if was_restarted:
-        world.log.truncate_fully_and_start_at(100)
+        world.log.truncate_fully_and_start_at(100, Reason.DIVERGENCE)
     for number in range(30):
         world.append(b"value-%d" % number)
     world.flush()

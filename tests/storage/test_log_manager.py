@@ -21,6 +21,7 @@ from raftkafka.storage.directories.meta_properties import (
 )
 from raftkafka.storage.lifecycle.removal import DELETIONS_PER_TICK
 from raftkafka.storage.log_manager import LogManager
+from raftkafka.storage.removal import Reason
 from tests.storage.log_world import KEY, SMALL, LogWorld, execute_effects, produced, replicated
 
 OTHER_KEY = PartitionKey(TopicId(b"another-topic-id"), 0)
@@ -43,7 +44,7 @@ def test_new_partition_is_a_directory_with_its_topic_id_and_nothing_else() -> No
 def test_deleted_log_is_removed_immediately_and_its_files_after_the_delay() -> None:
     world = LogWorld(attrs.evolve(SMALL, file_delete_delay_ms=100))
     world.append(b"a")
-    world.manager.delete(KEY, now_ms=1000)
+    world.manager.delete(KEY, now_ms=1000, reason=Reason.TOPIC_DELETION)
     assert world.manager.get(KEY) is None
     (name,) = [name for name in world.disk.list_dir("data") if name.startswith("events-0")]
     assert name.endswith("-delete")
@@ -60,7 +61,7 @@ def test_many_deleted_logs_are_removed_a_few_at_a_time() -> None:
     for partition in range(50):
         key = PartitionKey(TopicId(b"a-topic-of-many!"), partition)
         world.manager.create(key, "many", attrs.evolve(SMALL, file_delete_delay_ms=100), 0)
-        world.manager.delete(key, now_ms=0)
+        world.manager.delete(key, now_ms=0, reason=Reason.TOPIC_DELETION)
     ticks = 0
     while world.manager.next_deadline_ms() <= 100:
         before = len(world.disk.list_dir("data"))
@@ -74,7 +75,7 @@ def test_many_deleted_logs_are_removed_a_few_at_a_time() -> None:
 def test_half_deleted_log_is_removed_at_start() -> None:
     world = LogWorld()
     world.append(b"a")
-    world.manager.delete(KEY, now_ms=0)
+    world.manager.delete(KEY, now_ms=0, reason=Reason.TOPIC_DELETION)
     world.restart()
     assert [name for name in world.disk.list_dir("data") if name.endswith("-delete")] == []
     assert world.log.log_end_offset == 0
@@ -87,7 +88,7 @@ def test_recreated_topic_inherits_nothing() -> None:
     world.log.advance_log_start(9)
     world.manager.checkpoint({KEY: 20})
     world.process_pending()
-    world.manager.delete(KEY, now_ms=0)
+    world.manager.delete(KEY, now_ms=0, reason=Reason.TOPIC_DELETION)
     log = world.manager.create(OTHER_KEY, "events", SMALL, 0)
     assert (log.log_start_offset, log.log_end_offset, world.manager.checkpointed_high_watermark(OTHER_KEY)) == (0, 0, 0)
     world.manager.tick(0, 0)
@@ -127,7 +128,7 @@ def test_synchronous_checkpoint_may_overtake_one_in_flight() -> None:
     world.manager.checkpoint({KEY: 21})
     under_way = persists(world.manager)
     assert under_way
-    world.manager.delete(KEY, now_ms=0)
+    world.manager.delete(KEY, now_ms=0, reason=Reason.TOPIC_DELETION)
     world.manager.create(OTHER_KEY, "events", SMALL, 0)
     later = persists(world.manager)
     for persist in under_way:
@@ -236,7 +237,7 @@ def test_flush_in_flight_does_not_cover_records_rewritten_after_a_truncation() -
     for index in range(10):
         world.append(b"%d" % index)
     plan = world.log.plan_flush(10)
-    world.log.truncate_to(4)
+    world.log.truncate_to(4, Reason.DIVERGENCE)
     for index in range(10):
         world.append(b"other %d" % index, epoch=1)
     world.log.flushed(plan.end_offset)
@@ -399,7 +400,7 @@ def test_log_that_is_deleted_before_its_turn_to_close_leaves_the_shutdown_clean(
     other.append_as_follower(replicated(0, 0, b"b"))
     closing = world.manager.closing(5)
     next(closing)
-    world.manager.delete(OTHER_KEY, now_ms=0)
+    world.manager.delete(OTHER_KEY, now_ms=0, reason=Reason.TOPIC_DELETION)
     run_to_completion(closing)
     world.process_pending()
     world.restart()

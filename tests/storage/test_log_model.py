@@ -15,6 +15,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
 from raftkafka.storage.record_batch import batches, decode_records
+from raftkafka.storage.removal import Reason
 from tests.storage.log_world import SMALL, LogWorld, replicated
 
 PRODUCERS = (11, 12)
@@ -78,7 +79,7 @@ class LogMachine(RuleBasedStateMachine):
         kept = wanted - self.start
         while 0 < kept < len(self.records) and not self.records[kept].first_of_batch:
             kept -= 1
-        self.world.log.truncate_to(wanted)
+        self.world.log.truncate_to(wanted, Reason.DIVERGENCE)
         if kept < len(self.records):
             del self.records[kept:]
             self.durable_end = min(self.durable_end, self.end)
@@ -89,7 +90,7 @@ class LogMachine(RuleBasedStateMachine):
         self.start = self.end + gap
         self.records.clear()
         self.durable_end = 0
-        self.world.log.truncate_fully_and_start_at(self.start)
+        self.world.log.truncate_fully_and_start_at(self.start, Reason.DIVERGENCE)
         self.world.flush()
         self.begin_epoch()
 

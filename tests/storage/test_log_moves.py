@@ -17,6 +17,7 @@ from raftkafka.storage.directories.meta_properties import MetaProperties, write_
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import batches, decode_records
+from raftkafka.storage.removal import Reason
 from tests.storage.log_world import KEY, SMALL, produced
 
 PLACE = TopicPartition("events", 0)
@@ -112,7 +113,7 @@ class World:
         """Truncates as a follower of a new leader does. The next records have a new epoch."""
         offset = self.rng.randint(max(0, len(self.values) - 6), len(self.values))
         self.unsure = self.values[:offset]
-        self.log.truncate_to(offset)
+        self.log.truncate_to(offset, Reason.DIVERGENCE)
         self.values = self.unsure
         self.epoch += 1
 
@@ -219,7 +220,7 @@ def test_copy_follows_a_truncation_and_a_new_epoch() -> None:
     target = "b" if world.where == "a" else "a"
     world.manager.move(PLACE, target)
     world.manager.tick(1, 1)  # The copy catches up.
-    world.log.truncate_to(30)
+    world.log.truncate_to(30, Reason.DIVERGENCE)
     world.values = world.values[:30]
     world.epoch = 1
     for _ in range(10):
@@ -285,7 +286,7 @@ def test_new_topic_does_not_inherit_offsets_from_a_checkpoint_that_is_being_repl
     world.log.advance_log_start(5)
     world.manager.checkpoint({KEY: 5})
     world.process_pending()
-    world.manager.delete(KEY, world.now_ms)
+    world.manager.delete(KEY, world.now_ms, Reason.TOPIC_DELETION)
     world.manager.checkpoint({})
     new_key = PartitionKey(TopicId(b"n" * 16), KEY.partition)
     world.manager.create(new_key, "events", CONFIG, world.now_ms).append_as_leader(bytearray(produced(b"new")), leader_epoch=0, wall_ms=0)
@@ -308,7 +309,7 @@ def test_replica_that_is_removed_from_a_failed_directory_and_added_again_keeps_i
     world.disk.failing = (world.where,)
     with pytest.raises(ApiError):
         world.append()
-    world.manager.delete(KEY, world.now_ms)
+    world.manager.delete(KEY, world.now_ms, Reason.TOPIC_DELETION)
     world.manager.create(KEY, "events", CONFIG, world.now_ms).append_as_leader(bytearray(produced(b"new")), leader_epoch=1, wall_ms=0)
     world.disk.failing = ()
     world.disk.kill()
@@ -325,7 +326,7 @@ def test_end_of_a_move_does_not_delete_a_new_log_in_the_old_place() -> None:
         world.process_pending()
         world.now_ms += 1
         world.manager.tick(world.now_ms, world.now_ms)
-    world.manager.delete(KEY, world.now_ms)
+    world.manager.delete(KEY, world.now_ms, Reason.TOPIC_DELETION)
     log = world.manager.create(PartitionKey(TopicId(b"n" * 16), KEY.partition), "events", CONFIG, world.now_ms)
     finish_move(world)
     assert log.directory == "a/events-0"

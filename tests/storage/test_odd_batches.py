@@ -21,6 +21,7 @@ from raftkafka.storage.record_batch import (
     patch_offset_and_epoch,
     read_header,
 )
+from raftkafka.storage.removal import Reason
 from tests.storage.compact_world import SMALL as SMALL_COMPACTED
 from tests.storage.compact_world import CompactWorld
 from tests.storage.log_world import SMALL, LogWorld
@@ -92,7 +93,7 @@ def test_reads_restarts_and_truncation_work_with_any_stored_batch(names: list[st
     world.power_failure(seed)
     if not gap:
         run_all_queries(world)
-    world.log.truncate_to(world.log.log_end_offset - 1)
+    world.log.truncate_to(world.log.log_end_offset - 1, Reason.DIVERGENCE)
     copy(world, more)
     world.log.configure(world.config)
     world.log.retention(TIME + 100, world.log.log_end_offset)
@@ -171,7 +172,7 @@ def test_killed_follower_keeps_records_after_an_offset_gap(gap: int) -> None:
     world.restart()
     assert (world.log.offline_reason, world.log.log_end_offset) == (None, end_offset)
     assert len(world.values()) == 7
-    world.log.truncate_to(gap)
+    world.log.truncate_to(gap, Reason.DIVERGENCE)
     assert world.log.log_end_offset == 3
 
 

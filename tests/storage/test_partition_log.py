@@ -9,6 +9,7 @@ from raftkafka.base.errors import ApiError, CorruptRecord, ErrorCode
 from raftkafka.config.topic import LogConfig
 from raftkafka.storage.batches.compression import Compression
 from raftkafka.storage.record_batch import ControlType, Record, batches, build_batch, decode_records, read_header, validate
+from raftkafka.storage.removal import Reason
 from tests.storage.log_world import SMALL, LogWorld, produced, replicated
 
 
@@ -189,7 +190,7 @@ class TestTruncation:
         world = LogWorld()
         for index in range(40):
             world.append(b"%d" % index, epoch=index // 10, producer_id=1, producer_epoch=0, base_sequence=index)
-        assert world.log.truncate_to(15)
+        assert world.log.truncate_to(15, Reason.DIVERGENCE)
         assert world.log.log_end_offset == 15
         assert world.values() == [b"%d" % index for index in range(15)]
         assert world.log.epochs.entries == [(0, 0), (1, 10)]
@@ -203,22 +204,22 @@ class TestTruncation:
         world = LogWorld()
         world.append(b"a")
         world.append(b"b", b"c", b"d")
-        world.log.truncate_to(2)
+        world.log.truncate_to(2, Reason.DIVERGENCE)
         assert world.log.log_end_offset == 1
         assert world.append(b"e").base_offset == 1
 
     def test_at_or_after_the_end_does_nothing(self) -> None:
         world = LogWorld()
         world.append(b"a")
-        assert not world.log.truncate_to(1)
-        assert not world.log.truncate_to(9)
+        assert not world.log.truncate_to(1, Reason.DIVERGENCE)
+        assert not world.log.truncate_to(9, Reason.DIVERGENCE)
         assert world.values() == [b"a"]
 
     def test_full_truncation_restarts_at_the_offset(self) -> None:
         world = LogWorld()
         for index in range(20):
             world.append(b"%d" % index, producer_id=1, producer_epoch=0, base_sequence=index)
-        world.log.truncate_fully_and_start_at(500)
+        world.log.truncate_fully_and_start_at(500, Reason.DIVERGENCE)
         assert (world.log.log_start_offset, world.log.log_end_offset) == (500, 500)
         assert world.log.epochs.entries == []
         assert len(world.log.producers) == 0
@@ -233,7 +234,7 @@ class TestTruncation:
         world.append(b"a")
         world.append(b"b")
         world.log.read(0, max_bytes=1000)
-        world.log.truncate_to(1)
+        world.log.truncate_to(1, Reason.DIVERGENCE)
         world.append(b"longer than before", b"x")
         assert world.values(1) == [b"longer than before", b"x"]
 
@@ -346,7 +347,7 @@ class TestTransactions:
             world.restart()
             assert [aborted[:3] for aborted in world.log.aborted_transactions(0, 24)] == expected
             assert [aborted[0] for aborted in world.log.aborted_transactions(7, 11)] == [3, 5]
-        world.log.truncate_to(6)
+        world.log.truncate_to(6, Reason.DIVERGENCE)
         assert [aborted[0] for aborted in world.log.aborted_transactions(0, 24)] == [1]
 
     def test_interleaved_transactions_remember_the_last_stable_offset(self) -> None:
@@ -372,5 +373,5 @@ def test_truncating_at_the_end_removes_an_epoch_without_records() -> None:
     world = LogWorld()
     world.log.append_as_follower(memoryview(replicated(0, 1, b"a")))
     world.log.epochs.assign(5, 1)
-    assert not world.log.truncate_to(1)
+    assert not world.log.truncate_to(1, Reason.DIVERGENCE)
     assert [epoch for epoch, _ in world.log.epochs.entries] == [1]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from raftkafka.base.disk import Persist
+from raftkafka.storage.removal import Reason
 from tests.storage.log_world import DIRECTORY, KEY, LogWorld
 
 
@@ -28,7 +29,7 @@ def test_checkpoint_in_flight_does_not_raise_the_recovery_point_after_a_truncati
     world.log.flushed(3)
     world.manager.checkpoint({KEY: 3})
     in_flight = [output for output in world.manager.drain() if isinstance(output, Persist)]
-    world.log.truncate_to(1)
+    world.log.truncate_to(1, Reason.DIVERGENCE)
     for persist in in_flight:
         world.disk.persist(persist)
     assert in_flight

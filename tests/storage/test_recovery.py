@@ -12,6 +12,7 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.config.topic import LogConfig
 from raftkafka.storage.bounds_file import BOUNDS_FILE
 from raftkafka.storage.log_manager import LogManager
+from raftkafka.storage.removal import Reason
 from tests.storage.log_world import DIRECTORY, KEY, SMALL, LogWorld, replicated
 
 
@@ -144,7 +145,7 @@ def test_truncation_below_the_recovery_point_survives_any_power_failure() -> Non
         world = LogWorld()
         append_replicated(world, b"old", epoch=0, counts=(1, 3, 3))
         world.flush()
-        world.log.truncate_to(0)
+        world.log.truncate_to(0, Reason.DIVERGENCE)
         append_replicated(world, b"new", epoch=1, counts=(2, 2))
         append_replicated(world, b"new", epoch=1, counts=(1, 1, 1, 1))
         world.power_failure(seed)
@@ -236,7 +237,7 @@ def test_truncated_segment_restored_by_a_crash_is_dropped() -> None:
     world = filled()
     stale = world.log.segments[3]
     data = world.disk.read_file(stale.log_path)
-    world.log.truncate_to(world.log.segments[1].base_offset + 1)
+    world.log.truncate_to(world.log.segments[1].base_offset + 1, Reason.DIVERGENCE)
     world.append(b"another history", epoch=9)
     world.disk.replace_file(stale.log_path, data)
     end = world.log.log_end_offset
@@ -251,7 +252,7 @@ def test_new_segment_is_kept_when_a_crash_undoes_an_earlier_truncation() -> None
     before = world.disk.read_file(old.log_path)
     position = old.next_offset - 1
     assert position > old.base_offset
-    world.log.truncate_to(position)
+    world.log.truncate_to(position, Reason.DIVERGENCE)
     world.log.roll()
     for index in range(3):
         world.append(b"new-%d" % index, epoch=7)
@@ -360,7 +361,7 @@ def test_flush_after_a_truncation_includes_the_truncated_segment() -> None:
     world = filled(14)
     world.flush()
     old = world.log.segments[-1]
-    world.log.truncate_to(old.next_offset - 1)
+    world.log.truncate_to(old.next_offset - 1, Reason.DIVERGENCE)
     world.log.roll()
     world.append(b"new", epoch=7)
     assert old.log_path in world.log.plan_flush(world.log.log_end_offset).syncs
@@ -399,7 +400,7 @@ def test_empty_log_has_no_epochs_from_before_its_restart() -> None:
     world = LogWorld()
     world.append(b"a")
     world.flush()
-    world.log.truncate_fully_and_start_at(4)
+    world.log.truncate_fully_and_start_at(4, Reason.DIVERGENCE)
     world.restart()
     assert (world.log.log_start_offset, world.log.log_end_offset, world.log.latest_epoch()) == (4, 4, -1)
 

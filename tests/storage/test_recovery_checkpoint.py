@@ -10,6 +10,7 @@ import pytest
 from raftkafka.config.topic import LogConfig
 from raftkafka.storage.record_batch import ControlType
 from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
+from raftkafka.storage.removal import Reason
 from tests.storage.log_world import DIRECTORY, LogWorld
 
 CONFIG = LogConfig(index_interval_bytes=100, retention_ms=-1)
@@ -116,9 +117,9 @@ def test_truncation_below_the_checkpoint_deletes_it(world: LogWorld) -> None:
     fill(world)
     checkpoint = recovery_checkpoint.find(world.disk, DIRECTORY)
     assert checkpoint is not None
-    world.log.truncate_to(checkpoint.end_offset)
+    world.log.truncate_to(checkpoint.end_offset, Reason.DIVERGENCE)
     assert recovery_checkpoint.find(world.disk, DIRECTORY) == checkpoint
-    world.log.truncate_to(checkpoint.end_offset - 1)
+    world.log.truncate_to(checkpoint.end_offset - 1, Reason.DIVERGENCE)
     assert recovery_checkpoint.find(world.disk, DIRECTORY) is None
 
 

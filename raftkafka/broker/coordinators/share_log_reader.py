@@ -39,7 +39,7 @@ class ShareLogReader:
         )
 
     def read(self, key: PartitionKey, start_offset: int, *, end_offset: int, max_bytes: int) -> Buffer:
-        records = self._led(key).log.read(start_offset, max_bytes=max_bytes, end_offset=end_offset).records
+        records = self._replicas.read_led(self._led(key), start_offset, end_offset=end_offset, max_bytes=max_bytes).records
         return records[0] if len(records) == 1 else b"".join(records)
 
     def aborted(self, key: PartitionKey, start_offset: int, end_offset: int) -> Sequence[AbortedTransaction]:

@@ -98,7 +98,6 @@ SUPPORTED_APIS: Mapping[int, str] = {
 CUSTOM_APIS: Mapping[int, str] = {
     ApiKey.BALANCE_CLUSTER: "balance_cluster",
     ApiKey.DESCRIBE_FAILURES: "describe_failures",
-    ApiKey.READ_REPLICA: "read_replica",
 }
 """The module of each API that is specific to raftkafka. These are supported but not advertised."""
 

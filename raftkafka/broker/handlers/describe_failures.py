@@ -11,13 +11,15 @@ from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_failures import (
+    HOLES_ARE_SERVED,
+    READERS_WAIT,
     DescribeFailuresRequest,
     DescribeFailuresResponse,
     FailurePlace,
     NotableLog,
     UnreadableOffsets,
 )
-from raftkafka.storage.damage.holes import LogDamage
+from raftkafka.storage.damage.lost_end import lost_aborts
 from raftkafka.storage.partition_log import PartitionLog
 
 API_KEY = ApiKey.DESCRIBE_FAILURES
@@ -37,9 +39,10 @@ def _notable_logs(services: Services) -> list[NotableLog]:
         partition = services.replicas.partition(key)
         if partition is None or partition.log.offline_reason is not None:
             continue
-        report, damage = services.log_reporter.report(key), partition.log.damage or LogDamage()
+        report = services.log_reporter.report(key)
         holes = [
-            UnreadableOffsets(start_offset=max(hole.start_offset, report.start_offset), end_offset=hole.end_offset) for hole in damage.holes
+            UnreadableOffsets(start_offset=max(hole.start_offset, report.start_offset), end_offset=hole.end_offset)
+            for hole in partition.log.damage.unaccepted_holes
         ]
         found.append(
             NotableLog(
@@ -50,7 +53,7 @@ def _notable_logs(services: Services) -> list[NotableLog]:
                 last_epoch=report.last_epoch,
                 expected_end_offset=report.expected_end_offset,
                 holes=holes,
-                availability=int(damage.availability),
+                availability=HOLES_ARE_SERVED if services.replicas.serves_holes(partition) else READERS_WAIT,
                 open_transaction_offsets=_open_transaction_offsets(partition.log),
             )
         )
@@ -58,7 +61,7 @@ def _notable_logs(services: Services) -> list[NotableLog]:
 
 
 def _open_transaction_offsets(log: PartitionLog) -> list[int]:
-    ended = {marker.producer_id for marker in log.lost_markers}
+    ended = {aborted.producer_id for aborted in lost_aborts(log)}
     return [first_offset for producer_id, first_offset in log.producers.open_transactions() if producer_id not in ended]
 
 

@@ -1,7 +1,7 @@
-"""Selects the logs that this broker describes in its heartbeats, for the controller's unclean recovery (`controller/unclean_recovery.py`).
+"""Selects the logs that this broker describes in its heartbeats, for `controller/unclean_recovery.py` and `damage_control.py`.
 
 Invariants
-- Every heartbeat that can unfence the broker lists all its incomplete logs, so the controller learns of them before it can elect one.
+- Every heartbeat that can unfence the broker lists its incomplete and damaged logs, so the controller knows them before it elects one.
 - A log that is offline is not described. Its records may be intact, so the election must wait for it.
 """
 
@@ -27,7 +27,7 @@ class LogReporter:
         self._awaited: dict[PartitionKey, None] = {}
 
     def metadata_changed(self, image: MetadataImage, keys: Iterable[PartitionKey]) -> None:
-        """Notes which of these changed partitions wait for a comparison of their logs, or for a higher leader epoch."""
+        """Notes which of these changed partitions wait for a comparison of logs, for a higher leader epoch, or for a repair."""
         for key in keys:
             partition = image.partition(key)
             if partition is not None and self._node_id in partition.replicas and self._needs_report(key, partition):
@@ -37,7 +37,8 @@ class LogReporter:
 
     def _needs_report(self, key: PartitionKey, partition: PartitionRegistration) -> bool:
         log = self._logs.get(key)
-        return partition.awaits_log_comparison or (log is not None and partition.lags_behind_log(log.latest_epoch()))
+        lags_behind_log = log is not None and partition.lags_behind_log(log.latest_epoch())
+        return partition.awaits_log_comparison or lags_behind_log or self._node_id in partition.damaged
 
     def topics_deleted(self, topic_ids: Container[TopicId]) -> None:
         """Stops reporting the partitions of deleted topics."""
@@ -48,8 +49,7 @@ class LogReporter:
         incomplete, damaged = self._logs.verification.incomplete, self._logs.damaged
         if not incomplete and not self._awaited and not damaged:
             return ()
-        to_hand_over = dict.fromkeys(key for key in damaged if self._must_hand_over(key))
-        return tuple(map(self.report, incomplete | self._awaited | to_hand_over))
+        return tuple(map(self.report, incomplete | self._awaited | dict.fromkeys(damaged)))
 
     def notable_keys(self) -> list[PartitionKey]:
         """Returns the partitions whose logs an operator must know about: the damaged ones, and those without a leader."""
@@ -62,7 +62,6 @@ class LogReporter:
         if partition is None or partition.log.offline_reason is not None:
             return LogReport(topic_id=key.topic_id, partition=key.partition, is_incomplete=is_incomplete)
         log = partition.log
-        holes = [] if log.damage is None else log.damage.holes
         return LogReport(
             topic_id=key.topic_id,
             partition=key.partition,
@@ -71,11 +70,7 @@ class LogReporter:
             start_offset=log.log_start_offset,
             end_offset=log.log_end_offset,
             last_epoch=log.epochs.epoch_at(log.log_end_offset - 1),
-            expected_end_offset=log.expected_end_offset,
-            unreadable_count=sum(hole.end_offset - max(hole.start_offset, log.log_start_offset) for hole in holes),
-            must_hand_over=self._must_hand_over(key),
+            expected_end_offset=log.damage.expected_end_offset,
+            unreadable_count=sum(hole.end_offset - max(hole.start_offset, log.log_start_offset) for hole in log.damage.holes),
+            is_damaged=log.damage.is_damaged,
         )
-
-    def _must_hand_over(self, key: PartitionKey) -> bool:
-        partition = self._replicas.partition(key)
-        return partition is not None and partition.leader is not None and partition.leader.must_hand_over

@@ -46,7 +46,6 @@ READS = frozenset(
         ApiKey.SHARE_GROUP_DESCRIBE,
         ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS,
         ApiKey.DESCRIBE_FAILURES,
-        ApiKey.READ_REPLICA,
     }
 )
 """The APIs that modify no state that a client can read. Later requests do not wait for them."""

@@ -3,7 +3,8 @@
 Each partition gets its own result. ELECTION_NOT_NEEDED means that it already has a suitable leader, and is omitted if the request covers
 all partitions. PREFERRED_LEADER_NOT_AVAILABLE and ELIGIBLE_LEADERS_NOT_AVAILABLE mean that no replica can be elected. A requested unclean
 election ignores `unclean.leader.election.enable`, which only controls automatic elections. If the controller is comparing the logs of the
-partition, it elects the best log of a live replica.
+partition, it elects the best log of a live replica. If the partition has a leader that is damaged, the request is the operator's consent
+to the loss of the records that this leader cannot read.
 
 Sources: KIP-460; Apache Kafka's ReplicationControlManager.electLeaders.
 """
@@ -18,8 +19,9 @@ from raftkafka.controller.election import Election, PartitionTarget, change_part
 from raftkafka.controller.leader_changes import active_brokers, may_lead, observe_changes
 from raftkafka.controller.policy import TopicPolicy
 from raftkafka.controller.unclean_recovery import LogReports, best_logs
+from raftkafka.metadata.damage_marks import Mark, mark_record
 from raftkafka.metadata.image import MetadataImage
-from raftkafka.metadata.records import PartitionChangeRecord
+from raftkafka.metadata.records import ConfigRecord, PartitionChangeRecord, Record
 from raftkafka.metadata.topics import PartitionRegistration
 from raftkafka.protocol.messages.elect_leaders import (
     ElectLeadersRequest,
@@ -50,11 +52,12 @@ def decide_elect_leaders(
             responses = [elections.result(requested.topic, index) for index in requested.partitions]
             results.append(ReplicaElectionResult(topic=requested.topic, partition_result=responses))
     changes = list(elections.changes.values())
+    records: list[Record] = [*changes, *elections.consents.values()]
     return Decision(
         reply=ElectLeadersResponse(error_code=0, replica_election_results=results),
-        records=changes,
+        records=records,
         observed=[*observe_changes(image, changes)],
-        applied_by_ms=now_ms + max(request.timeout_ms, 0) if changes else None,
+        applied_by_ms=now_ms + max(request.timeout_ms, 0) if records else None,
     )
 
 
@@ -69,6 +72,7 @@ class _Elections:
         self._policy = TopicPolicy(image, settings)
         self._live = active_brokers(image)
         self.changes: dict[PartitionKey, PartitionChangeRecord] = {}
+        self.consents: dict[PartitionKey, ConfigRecord] = {}
 
     def result(self, topic_name: str, index: int) -> PartitionResult:
         """Runs one partition's election and returns its result. A repeated partition gets ELECTION_NOT_NEEDED."""
@@ -86,6 +90,9 @@ class _Elections:
         if partition is None:
             raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"No such partition as {topic_name}-{index}")
         key = PartitionKey(topic.topic_id, index)
+        if self._election is Election.UNCLEAN and partition.leader in partition.damaged:
+            self.consents[key] = mark_record(key, partition.leader, Mark.LOSS_ACCEPTED)
+            return
         if key in self.changes or self._is_satisfied(partition):
             raise ApiError(ErrorCode.ELECTION_NOT_NEEDED, "Leader election not needed for topic partition.")
         can_lead = may_lead(self._image, partition, self._live)

@@ -8,6 +8,10 @@ from __future__ import annotations
 
 from raftkafka.protocol.schema import INT8, INT16, INT32, INT64, STRING, UUID, array, field, message, struct
 
+READERS_WAIT = 0
+HOLES_ARE_SERVED = 2
+"""The values of `NotableLog.availability`. They say whether a consumer waits at a hole for an intact replica."""
+
 
 @message("0", flexible="0+")
 class DescribeFailuresRequest:
@@ -31,7 +35,7 @@ class UnreadableOffsets:
 
 @struct
 class NotableLog:
-    """A log of the broker. `availability` is a `storage.damage.holes.Availability`, and the offsets are those of a `LogReport`."""
+    """A log of the broker. The offsets are those of a `LogReport`."""
 
     topic_id: bytes = field(UUID, "0+")
     partition: int = field(INT32, "0+")

@@ -11,6 +11,7 @@ from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.read_committed import committed_records
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import BatchHeader, batches, decode_records
+from raftkafka.storage.removal import Reason
 
 FETCH_BYTES = (1, 300, 100_000)
 
@@ -149,7 +150,7 @@ def _check_new_replica(log: PartitionLog, model: LogModel, present: Iterable[int
         disk=disk, directory=log.directory, topic=log.topic, partition=log.partition, topic_id=log.key.topic_id, config=log.config
     )
     offset = log.first_batch_offset()
-    replica.truncate_fully_and_start_at(offset)
+    replica.truncate_fully_and_start_at(offset, Reason.DIVERGENCE)
     while (read := log.read(max(offset, log.log_start_offset), max_bytes=max(FETCH_BYTES))).size_bytes:
         for buffer in read.records:
             replica.append_as_follower(buffer)

@@ -40,6 +40,7 @@ from raftkafka.storage.record_batch import (
     build_end_transaction_marker,
     patch_offset_and_epoch,
 )
+from raftkafka.storage.removal import Reason
 
 STEPS = 120
 KEY = PartitionKey(TopicId(b"the-topic-id-16b"), 0)
@@ -315,13 +316,13 @@ class LogSearch:
         self._walk.note(f"the log is truncated to {offset}")
         self._kept_end = last.next_offset
         self._begin_epoch()
-        self._log.truncate_to(offset)
+        self._log.truncate_to(offset, Reason.DIVERGENCE)
         model.return_to(last, end_offset=last.next_offset)
 
     def _truncate_fully(self) -> None:
         offset = self._model.end_offset + self._rng.randint(0, 3)
         self._walk.note(f"the log restarts at {offset}")
-        self._log.truncate_fully_and_start_at(offset)
+        self._log.truncate_fully_and_start_at(offset, Reason.DIVERGENCE)
         self._model.restart_at(offset)
         self._begin_epoch()
         self._flush()

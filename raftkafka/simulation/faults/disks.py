@@ -19,9 +19,10 @@ from raftkafka.simulation.faults.replica_damage import record_damaged_segment
 from raftkafka.simulation.faults.values import ACTIONS, Fault, Undo, skipped
 from raftkafka.simulation.machine import RESTART_AFTER_MS
 from raftkafka.simulation.world import World
-from raftkafka.storage.lifecycle.removal import DELETE_SUFFIX, STRAY_SUFFIX
+from raftkafka.storage.lifecycle.removal import DELETE_SUFFIX
 from raftkafka.storage.record_batch import CRC_START, batches
 from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
+from raftkafka.storage.removal import STRAY_SUFFIX
 from raftkafka.storage.segment import LOG_SUFFIX
 
 EPOCH_BYTES = range(12, 16)

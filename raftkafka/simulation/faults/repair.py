@@ -1,6 +1,6 @@
 """The simulated operator, who watches a damaged replica until it has recovered.
 
-A broker fills the holes of a log by itself. The operator acts only if a log goes offline, and then does only what docs/operate/storage.md
+A broker fills the holes of a log by itself. The operator acts only if a log goes offline, and then does only what docs/operate/disk-failures.md
 says: restart the broker, and perhaps remove the partition's directory meanwhile. That happens only after the cluster has reported the
 replica as offline, so a broker that hides its damage fails the liveness check.
 
@@ -17,7 +17,6 @@ from raftkafka.simulation.cluster_queries import has_registered, machine_of, new
 from raftkafka.simulation.damage import Damage, Replica
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.world import World
-from raftkafka.storage.damage.holes import Availability
 from raftkafka.storage.segment import LOG_SUFFIX
 
 POLL_INTERVAL_MS = 250
@@ -128,7 +127,7 @@ class Operator:
 def _awaits_records(node: BrokerNode, replica: Replica) -> bool:
     """Returns whether a log has holes that another replica may fill. Only an uncommitted record can be lost, as the history must show."""
     log = node.components.logs.get(replica.key)
-    return log is not None and log.damage is not None and log.damage.availability is not Availability.LOST
+    return log is not None and (log.damage.is_damaged or log.damage.needs_examination)
 
 
 def is_offline(node: BrokerNode, replica: Replica) -> bool:

@@ -16,9 +16,8 @@ from crc32c import crc32c
 
 from raftkafka.base.texts import phrase
 from raftkafka.simulation.disk import SimDisk
-from raftkafka.storage.damage.holes import is_stand_in
 from raftkafka.storage.partition_log import PartitionLog
-from raftkafka.storage.record_batch import CONTROL_FLAG, CRC_START, HEADER, HEADER_SIZE, LENGTH_OVERHEAD, MAGIC, read_header
+from raftkafka.storage.record_batch import CONTROL_FLAG, CRC_START, HEADER, HEADER_SIZE, LENGTH_OVERHEAD, MAGIC
 from raftkafka.storage.segment import LogSegment
 
 _HEADER_START = struct.Struct(">qiibIhi")
@@ -78,7 +77,7 @@ class LogMirror:
     def update(self, log: PartitionLog) -> int:
         """Reads new batches. Returns the index of the first new batch, or 0 if batches that were already read have changed."""
         active = log.segments.active
-        is_damaged = log.damage is not None
+        is_damaged = bool(log.damage.holes or log.damage.needs_examination)
         has_new_files = log.segments.version != self._version and (log.config.compact or is_damaged)
         if active is not self._segment or active.holes or has_new_files or is_damaged != self._was_damaged:
             return self._reread(log)
@@ -143,7 +142,7 @@ class LogMirror:
         self._places = []
         self.damaged = None
         self._version = log.segments.version
-        self._was_damaged = log.damage is not None
+        self._was_damaged = bool(log.damage.holes or log.damage.needs_examination)
         self.has_holes = self._was_damaged or any(segment.holes for segment in log.segments)
         for segment in log.segments:
             self._segment, self._position, self._last_position = segment, 0, -1
@@ -180,9 +179,6 @@ class LogMirror:
                 position = hole_ends.pop(position)
                 continue
             batch, size_bytes, is_plausible = _header(data, position)
-            if self.has_holes and is_plausible and is_stand_in(read_header(data, position)):
-                position += size_bytes
-                continue
             if self.damaged is None and not (is_plausible and _has_valid_checksum(data, position, size_bytes, batch.crc)):
                 self.damaged = batch
             if not is_plausible:

@@ -259,7 +259,7 @@ class ReplicaChecker:
         mirror, log = memory.mirrors.get(self._node_id), self._hosted[memory.key].log
         if memory.unclean and view.leader_epoch >= memory.unclean_epoch:
             memory.elected_uncleanly(view, mirror)
-        if mirror is None or not view.is_online or log.damage is not None:
+        if mirror is None or not view.is_online or log.damage.holes or log.damage.needs_examination:
             return
         known = {
             entry.producer_id: Producer(entry.producer_epoch, entry.last_sequence, entry.batches[-1].last_offset)

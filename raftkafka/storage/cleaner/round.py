@@ -28,8 +28,8 @@ from raftkafka.storage.cleaner.filter import BatchFilter, OffsetMap, StepCost, g
 from raftkafka.storage.cleaner.plan import CleaningPlan, groups
 from raftkafka.storage.cleaner.swap import finish_cleaned_segment, new_cleaned_segment, replaced_paths
 from raftkafka.storage.cleaner.transactions import CleanedTransactions
-from raftkafka.storage.damage.holes import stand_ins
 from raftkafka.storage.record_batch import BatchHeader, batches, read_header, validate
+from raftkafka.storage.removal import Reason, remove_segment
 from raftkafka.storage.segment import Extent, LogSegment
 
 READ_CHUNK_BYTES = 64 << 10
@@ -96,7 +96,7 @@ class CleaningRound:
     def close(self) -> None:
         """Deletes the files of an unfinished cleaned segment."""
         if self._writing is not None:
-            self._writing.delete()
+            remove_segment(self._disk, self._writing, Reason.COPY)
             self._writing = None
 
     def steps(self) -> Iterator[Step]:
@@ -133,7 +133,7 @@ class CleaningRound:
             keys.end_offset = segment.next_offset
 
     def _batches(self, segment: LogSegment) -> Iterator[tuple[bytes, BatchHeader]]:
-        """Yields the batches of a segment, with stand-ins for its holes. Requests an examination if the file is corrupt.
+        """Yields the batches of a segment, with empty ones for its accepted holes. Requests an examination if the file is corrupt.
 
         Unreadable records in an intact batch only end the round, because every replica has them.
         """
@@ -141,7 +141,7 @@ class CleaningRound:
             position = 0
             for hole in segment.holes:
                 yield from _validated_batches(segment, position=position, end_position=hole.position)
-                data = stand_ins(hole, self.log.epochs, start_offset=hole.start_offset, end_offset=hole.end_offset)
+                data = b"".join(self.log.read_empty(hole.start_offset, end_offset=hole.end_offset).records)
                 yield from ((data[start : start + header.size_bytes], header) for start, header in batches(data))
                 position = hole.end_position
             yield from _validated_batches(segment, position=position, end_position=segment.size_bytes)

@@ -23,6 +23,7 @@ from raftkafka.base.disk import Disk
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.storage.checkpoints import OFFSET_GAPS_FILE
 from raftkafka.storage.record_batch import validate
+from raftkafka.storage.removal import Reason, remove_segment, rename_for_deletion
 from raftkafka.storage.segment import INDEX_SUFFIX, LOG_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX, LogSegment
 
 CLEANED_SUFFIX = ".cleaned"
@@ -34,7 +35,7 @@ LOG_LAST = (INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX, LOG_SUFFI
 def new_cleaned_segment(disk: Disk, directory: str, base_offset: int) -> LogSegment:
     """Creates an empty `.cleaned` segment, and deletes any files left by an earlier attempt."""
     segment = LogSegment(disk, directory, base_offset, CLEANED_SUFFIX)
-    segment.delete()
+    remove_segment(disk, segment, Reason.COPY)
     segment.create_file()
     return segment
 
@@ -57,7 +58,7 @@ def swap_in(disk: Disk, directory: str, old: Sequence[LogSegment]) -> LogSegment
         segment.close()
     for path, new_path in zip((path for segment in old for path in segment.paths), replaced_paths(directory, old), strict=True):
         if disk.exists(path):
-            disk.rename(path, new_path)
+            rename_for_deletion(disk, path, new_path, Reason.COMPACTION)
     _rename_to_final(disk, stem, CLEANED_SUFFIX)
     cleaned = LogSegment(disk, directory, base_offset)
     cleaned.load_sealed(next_offset)
@@ -106,7 +107,7 @@ def _delete_covered(disk: Disk, directory: str, base_offset: int, next_offset: i
     for name in disk.list_dir(directory):
         stem, dot, suffix = name.rpartition(".")
         if dot + suffix == LOG_SUFFIX and stem.isdigit() and base_offset < int(stem) < next_offset:
-            LogSegment(disk, directory, int(stem)).delete()
+            remove_segment(disk, LogSegment(disk, directory, int(stem)), Reason.COMPACTION)
 
 
 def _end_of_valid_batches(disk: Disk, directory: str, base_offset: int) -> int:

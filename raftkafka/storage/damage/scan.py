@@ -15,13 +15,13 @@ import attrs
 
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.storage.batches.times import with_max_timestamp
-from raftkafka.storage.damage.holes import Hole, is_stand_in
+from raftkafka.storage.damage.holes import Hole
 from raftkafka.storage.record_batch import HEADER_SIZE, MAGIC, NO_EPOCH, NO_TIMESTAMP, BatchHeader, check_header, crc_matches, read_header
 from raftkafka.storage.recovery.segment_scan import BATCH_US, BYTES_PER_US, CHUNK_BYTES
 from raftkafka.storage.segment import IndexEntry, LogSegment
 
-MARKER_BYTES = 78
-"""The size of every transaction marker."""
+_PLACEHOLDER_SEQUENCE = -2
+"""Release 0.6.0 stored batches with this base sequence in the place of a hole."""
 _SHARED_OFFSET_BYTES = 3
 """The search for a batch assumes that the base offsets of a segment begin with the same bytes."""
 _BYTES_BEFORE_MAGIC = 16
@@ -68,7 +68,6 @@ class SegmentScanner:
         self._max_timestamp = NO_TIMESTAMP
         self._max_timestamp_offset = segment.base_offset
         self._indexed_position = 0
-        self._later_batches: list[tuple[int, int]] = []
 
     def scanning(self) -> Generator[int, None, SegmentContent]:
         """Scans the segment in steps. Raises `DiskError`."""
@@ -76,10 +75,9 @@ class SegmentScanner:
         while position < self._segment.size_bytes:
             header = self._intact_batch(position)
             if header is None:
-                self._note_later_batch(position)
                 position = self._next_candidate(position)
             else:
-                if not is_stand_in(header):
+                if not _is_placeholder(header):
                     self._accept(position, header)
                 position += header.size_bytes
             if self._spent_us >= _STEP_US:
@@ -124,15 +122,6 @@ class SegmentScanner:
         has_low_epoch = epoch < content.last_epoch <= following.partition_leader_epoch
         return not (has_high_offset or has_high_epoch or has_low_epoch)
 
-    def _note_later_batch(self, position: int) -> None:
-        """Indexes the batch at `position` if its offsets belong to a later segment."""
-        header = self._header_at(position)
-        if header is None or header.base_offset < self._segment.next_offset or self._is_open_ended:
-            return
-        self._spent_us += BATCH_US
-        if not self._later_batches or position - self._later_batches[-1][1] > self._index_interval_bytes:
-            self._later_batches.append((header.base_offset, position))
-
     def _next_candidate(self, position: int) -> int:
         """Returns the next position at which a batch may begin, after invalid data at `position`."""
         header = self._header_at(position)
@@ -163,7 +152,6 @@ class SegmentScanner:
         if position - self._indexed_position > self._index_interval_bytes:
             self._indexed_position = position
             content.index_entries.append(IndexEntry(header.last_offset, position, self._max_timestamp, self._max_timestamp_offset))
-        self._later_batches.clear()
         content.end_offset = header.next_offset
         content.end_position = position + header.size_bytes
         content.last_epoch = header.partition_leader_epoch
@@ -176,19 +164,25 @@ class SegmentScanner:
         while position < end_position and (header := self._header_at(position)) is not None and header.base_offset == offset:
             headers.append(header)
             position, offset = position + header.size_bytes, header.next_offset
-        has_stand_ins = any(map(is_stand_in, headers))
-        has_intact_headers = (position, offset) == (end_position, end_offset) and not has_stand_ins
-        markers = [header for header in headers if header.size_bytes == MARKER_BYTES]
+        is_shortened = end_position == self._segment.size_bytes and self._is_incomplete_batch(start_position, start_offset)
+        is_missing = start_position == end_position or is_shortened or any(map(_is_placeholder, headers))
+        has_intact_headers = (position, offset) == (end_position, end_offset) and not is_missing
         return Hole(
             start_offset=start_offset,
             end_offset=end_offset,
             position=start_position,
             end_position=end_position,
-            has_intact_headers=has_intact_headers,
-            may_have_markers=bool(markers) or not has_intact_headers,
-            marker_producer_ids=tuple(header.producer_id for header in markers if header.is_control),
-            later_batches=tuple(self._later_batches),
+            headers=tuple(headers) if has_intact_headers else (),
+            is_missing=is_missing,
         )
+
+    def _is_incomplete_batch(self, position: int, offset: int) -> bool:
+        """Returns whether the file ends within the batch that has this position and offset."""
+        data = self._read(position, HEADER_SIZE)
+        if len(data) < HEADER_SIZE:
+            return True
+        header = read_header(data)
+        return header.base_offset == offset and position + header.size_bytes > self._segment.size_bytes
 
     def _header_at(self, position: int) -> BatchHeader | None:
         """Returns the header at `position` if it is plausible, and its batch ends within the file."""
@@ -212,6 +206,11 @@ class SegmentScanner:
             self._chunk_position = position
             inside = 0
         return memoryview(self._chunk)[inside : inside + length]
+
+
+def _is_placeholder(header: BatchHeader) -> bool:
+    """A producer can send neither an empty batch nor a marker, so it cannot imitate a placeholder."""
+    return header.base_sequence == _PLACEHOLDER_SEQUENCE and (header.record_count == 0 or header.is_control)
 
 
 def first_header(segment: LogSegment) -> BatchHeader | None:

@@ -123,7 +123,7 @@ class LogDirectory:
     def note(self, log: PartitionLog, high_watermark: int) -> None:
         """Records a log's current offsets for the next checkpoints. It is cheap if nothing has changed."""
         recovery_point = min(log.recovery_point, high_watermark)
-        offsets = (recovery_point, high_watermark, log.log_start_offset, log.clean_end_offset)
+        offsets = (recovery_point, high_watermark, log.deleted_end_offset, log.clean_end_offset)
         before = self._noted.get(log)
         if before == offsets:
             return

@@ -29,6 +29,7 @@ from raftkafka.storage.directories.log_directory import LogDirectory
 from raftkafka.storage.lifecycle.loading import FUTURE_SUFFIX, Generation, read_generation, write_generation
 from raftkafka.storage.lifecycle.removal import unique_name
 from raftkafka.storage.partition_log import PartitionLog
+from raftkafka.storage.removal import Reason
 
 CHUNK_BYTES = 1 << 20
 """The number of bytes copied in one step, which takes one or two milliseconds."""
@@ -162,8 +163,8 @@ def _copy_chunk(move: LogMove) -> int:
     if log.offline_reason is not None:
         raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, log.offline_reason)
     if copy.log_end_offset < log.log_start_offset and copy.log_end_offset < (first_offset := log.first_batch_offset()):
-        copy.truncate_fully_and_start_at(first_offset)
-    copy.truncate_to(max(copy.log_start_offset, matching_end_offset(log, copy)))
+        copy.truncate_fully_and_start_at(first_offset, Reason.COPY)
+    copy.truncate_to(max(copy.log_start_offset, matching_end_offset(log, copy)), Reason.COPY)
     read = log.read(max(copy.log_end_offset, log.log_start_offset), max_bytes=CHUNK_BYTES)
     for buffer in read.records:
         copy.append_as_follower(buffer)

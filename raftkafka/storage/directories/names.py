@@ -15,8 +15,8 @@ from raftkafka.base.disk import Disk
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.storage.directories.log_directory import LogDirectory
+from raftkafka.storage.removal import MAX_NAME_LENGTH
 
-MAX_NAME_LENGTH = 255
 _CHECKSUM_MARK = "~"
 
 

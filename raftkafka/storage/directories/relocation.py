@@ -32,6 +32,7 @@ from raftkafka.storage.lifecycle.flushes import Flush, LogFlushes
 from raftkafka.storage.lifecycle.loading import DELETE_US, FoundLog
 from raftkafka.storage.lifecycle.removal import LogRemoval
 from raftkafka.storage.partition_log import PartitionLog
+from raftkafka.storage.removal import Reason
 
 MOVED = "it was moved to another log directory"
 
@@ -163,7 +164,7 @@ class LogRelocation:
             if old.directory.offline_reason is not None or self._ports.has_log_at(old.path):  # A new log may have taken the name.
                 continue
             if old.has_moved:
-                self._removal.schedule(old.directory, old.path, old.name, due_ms=now_ms + delete_delay_ms)
+                self._removal.schedule(old.directory, old.path, old.name, Reason.COPY, due_ms=now_ms + delete_delay_ms)
             else:
                 self._removal.set_aside(old.directory, old.name, old.name, why="the partition was recreated in another log directory")
         move = self._moves.work(now_ms)

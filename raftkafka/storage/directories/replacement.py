@@ -37,8 +37,8 @@ def replace_log(
     If this raises `ApiError` or `DiskError`, the source log stays in use.
     """
     log, copy, target = move.log, move.copy, move.target
-    copy.take_over(log)
     copy.advance_log_start(min(log.log_start_offset, copy.log_end_offset))
+    copy.take_over(log)
     copy.close()
     target.note(copy, high_watermark(log))
     for write in target.changed_checkpoints():

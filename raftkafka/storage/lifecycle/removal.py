@@ -23,11 +23,10 @@ from raftkafka.base.ids import id_to_text, random_id
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.storage.directories.log_directory import LogDirectory
-from raftkafka.storage.directories.names import MAX_NAME_LENGTH
+from raftkafka.storage.removal import STRAY_SUFFIX, Reason, name_with_suffix, rename_for_deletion
 
 DELETIONS_PER_TICK = 20
 DELETE_SUFFIX = "-delete"
-STRAY_SUFFIX = "-stray"
 
 
 class LogRemoval:
@@ -39,11 +38,11 @@ class LogRemoval:
         self._observe = observe
         self._due: list[tuple[int, str]] = []  # A heap of (due time, path).
 
-    def schedule(self, directory: LogDirectory, path: str, name: str, *, due_ms: int) -> bool:
+    def schedule(self, directory: LogDirectory, path: str, name: str, reason: Reason, *, due_ms: int) -> bool:
         """Renames a log's directory and schedules its deletion. Returns False if the rename fails."""
         new_path = directory.file(unique_name(name, DELETE_SUFFIX, self._rng))
         try:
-            self._disk.rename(path, new_path)
+            rename_for_deletion(self._disk, path, new_path, reason)
         except DiskError as error:
             self._observe(observed("log-not-deleted", directory=path, reason=str(error)))
             return False
@@ -84,5 +83,4 @@ class LogRemoval:
 
 def unique_name(name: str, suffix: str, rng: random.Random) -> str:
     """Returns a unique directory name for a log, shortened to the file system's limit if necessary."""
-    suffix = f".{id_to_text(random_id(rng))}{suffix}"
-    return name[: MAX_NAME_LENGTH - len(suffix)] + suffix
+    return name_with_suffix(name, f".{id_to_text(random_id(rng))}{suffix}")

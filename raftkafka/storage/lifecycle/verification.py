@@ -62,6 +62,8 @@ class LogVerification:
         """The partitions whose logs may lack records, until the controller knows about them."""
         self.was_killed = False
         """Whether the previous process left its running marker during this boot."""
+        self.is_copy = False
+        """Whether the files are a copy, such as a restored backup."""
         self.is_live_copy = False
         """Whether the files were copied while their process ran."""
         self._logs = logs
@@ -112,14 +114,16 @@ class LogVerification:
         """Checks the end of a log that has just been opened."""
         if expected is None:
             return
-        log.decided_offset = expected.bounds.decided_offset
-        log.expected_index_checksum = expected.bounds.index_checksum
         if log.offline_reason is not None:
             self.incomplete[log.key] = None
-            log.expected_end_offset = expected.bounds.end_offset
-        elif (reason := self._why_incomplete(directory, log, expected)) is not None:
+            log.damage.expected_end_offset = expected.bounds.end_offset
+            return
+        if (reason := self._why_incomplete(directory, log, expected)) is not None:
             self.incomplete[log.key] = None
             self._observe(observed("log-incomplete", topic=log.topic, partition=log.partition, reason=reason))
+        has_grown = expected.knows_end and log.log_end_offset > expected.bounds.end_offset
+        if has_grown or reason is not None or self.is_copy:
+            log.damage.is_unconfirmed = log.log_end_offset > 0
 
     def begin_recording(self) -> None:
         """Finds the logs that are missing, and replaces the files. Call it when all logs are open."""
@@ -196,12 +200,11 @@ class LogVerification:
     def _why_incomplete(self, directory: LogDirectory, log: PartitionLog, expected: Expectation) -> str | None:
         """Returns why the log may lack records at its end, or None."""
         if expected.knows_start and log.log_end_offset < expected.bounds.end_offset:
-            log.expected_end_offset = expected.bounds.end_offset
-            return f"the log ends at offset {log.log_end_offset} instead of {log.expected_end_offset}"
+            log.damage.expected_end_offset = expected.bounds.end_offset
+            return f"the log ends at offset {log.log_end_offset} instead of {log.damage.expected_end_offset}"
         high_watermark = directory.high_watermarks.get(TopicPartition(log.topic, log.partition), 0)
-        for hole in () if log.damage is None else log.damage.holes:
-            is_missing_start = hole.start_offset <= log.log_start_offset and hole.position == hole.end_position
-            if hole.end_offset > high_watermark and not is_missing_start:
+        for hole in log.damage.unaccepted_holes:
+            if hole.end_offset > high_watermark:
                 return f"the log cannot read the offsets {hole}, which may be uncommitted"
         if any(state in _INCOMPLETE_STATES for state in self._previous_states(log.key)):
             return "an earlier process could not prove the log complete"
@@ -238,9 +241,9 @@ class LogVerification:
 
     def _state_of(self, key: PartitionKey) -> LogState:
         log = self._logs[key]
-        if log.is_corrupt or (log.damage is not None and key in self.incomplete):
+        if log.is_corrupt or (log.damage.needs_scan and key in self.incomplete):
             return LogState.INCOMPLETE_AND_NEEDS_SCAN
-        if log.damage is not None:
+        if log.damage.needs_scan:
             return LogState.NEEDS_SCAN
         return LogState.INCOMPLETE if key in self.incomplete else LogState.COMPLETE
 

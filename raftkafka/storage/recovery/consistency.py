@@ -51,7 +51,7 @@ def require_bounds(log: PartitionLog, expected: Expectation) -> None:
     bounds = expected.bounds
     if not expected.knows_start:
         return
-    if log.log_start_offset > bounds.start_offset:
+    if log.log_start_offset > bounds.start_offset:  # That is no damage, but only a scan can verify the remaining segments.
         raise CorruptRecord(f"the log starts at offset {log.log_start_offset} instead of {bounds.start_offset}")
     if log.log_end_offset < bounds.end_offset:
         raise CorruptRecord(f"the log ends at offset {log.log_end_offset} instead of {bounds.end_offset}")

@@ -3,7 +3,8 @@
 Invariants
 - A scan accepts only complete batches with correct checksums, increasing offsets and non-decreasing leader epochs.
 - After a power failure, the log is truncated at the first invalid batch above the recovery point, even if valid batches follow. The disk
-  can persist pages in any order, and the other replicas can resend the rest. A killed process can leave only one unfinished batch.
+  can persist pages in any order, and the other replicas can resend the rest, and a stray log keeps it. A killed process can leave
+  only one unfinished batch.
 - No crash explains any other invalid or missing data. Recovery then changes no segment, and `damage/opening.py` opens the log.
 - The indexes, leader epochs and producer state of the scanned range are rebuilt from its batches alone. The existing files may describe a
   different history, if the crash undid a truncation.
@@ -30,6 +31,7 @@ from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
 from raftkafka.storage.recovery.checkpoint import RecoveryCheckpoint
 from raftkafka.storage.recovery.consistency import Expectation
 from raftkafka.storage.recovery.segment_scan import SegmentScan, scan_segment
+from raftkafka.storage.removal import Disposal, Reason, StrayLog, remove_segment, truncate_file, truncate_segment
 from raftkafka.storage.segment import LogSegment
 
 OPEN_SEGMENT_US = 100
@@ -67,6 +69,7 @@ class CrashRecovery:
         self._recovery_point = recovery_point
         self._observe = observe
         self._index_interval_bytes = config.index_interval_bytes
+        self._stray = StrayLog(disk, directory, why="a power failure may have torn the data", observe=observe)
 
     def run(self) -> Generator[int, None, None]:
         """Runs the scan. Raises `CorruptRecord` for damage that the crash does not explain."""
@@ -82,9 +85,10 @@ class CrashRecovery:
             segment = segments[index]
             resume = self.checkpoint is not None and index == first
             found = yield from self._scan(segment, index_interval_bytes=self._index_interval_bytes, resume=resume)
+            disposal: Disposal = Reason.UNFINISHED_WRITE
             if found.problem is not None:
-                self._handle_invalid_data(segment, found, is_last=index == len(segments) - 1)
-            segment.truncate_at_position(found.end, end_offset=found.next_offset)
+                disposal = self._handle_invalid_data(segment, found, is_last=index == len(segments) - 1)
+            truncate_file(segment, found.end, disposal, end_offset=found.next_offset)
             index += 1
             if index < len(segments) and found.problem is None and self.expected.may_be_torn:
                 yield from self._truncate_overlap(segment, found, segments[index])
@@ -126,8 +130,8 @@ class CrashRecovery:
         recovery_checkpoint.remove(self._disk, self._directory)
         return first
 
-    def _handle_invalid_data(self, segment: LogSegment, found: SegmentScan, *, is_last: bool) -> None:
-        """Reports invalid data that the crash explains, which the caller then truncates. Raises for any other invalid data."""
+    def _handle_invalid_data(self, segment: LogSegment, found: SegmentScan, *, is_last: bool) -> Disposal:
+        """Reports invalid data that the crash explains, and returns how to truncate it. Raises for any other invalid data."""
         truncated_bytes = segment.file_size_bytes() - found.end
         is_unfinished = is_last and _is_unfinished(segment.read_bytes(found.end, HEADER_SIZE), truncated_bytes)
         is_interrupted_write = is_unfinished and self.expected.knows_end and found.next_offset == self.expected.bounds.end_offset
@@ -144,6 +148,7 @@ class CrashRecovery:
                 reason=found.problem,
             )
         )
+        return Reason.UNFINISHED_WRITE if is_unfinished else self._stray
 
     def _reaches_beyond(self, segment: LogSegment, following: LogSegment) -> Generator[int, None, bool]:
         """Returns whether a segment extends past the base offset of the next one.
@@ -169,7 +174,7 @@ class CrashRecovery:
         if not newer or newer[-1][0] <= (found.epochs[-1][0] if found.epochs else NO_EPOCH):
             return
         self.before_loss()
-        segment.truncate_to(following.base_offset)
+        truncate_segment(segment, following.base_offset, self._stray)
         found.epochs = [each for each in found.epochs if each[1] < following.base_offset]
         self._observe(
             observed(
@@ -191,7 +196,7 @@ class CrashRecovery:
         return self._has_gaps and before.next_offset < segment.base_offset and (is_wide or segment.base_offset <= self._recovery_point)
 
     def _drop_from(self, index: int) -> None:
-        """Deletes the segments from `index` on. Raises instead if no power failure explains the gap before them, because a
+        """Removes the segments from `index` on. Raises instead if no power failure explains the gap before them, because a
         file may be missing.
         """
         end_offset = self._segments[index - 1].next_offset
@@ -200,7 +205,7 @@ class CrashRecovery:
         self.before_loss()
         for segment in reversed(self._segments[index:]):
             self._observe(observed("log-segment-dropped", directory=self._directory, base_offset=segment.base_offset))
-            segment.delete()
+            remove_segment(self._disk, segment, self._stray)
         del self._segments[index:]
 
     def _scan(

@@ -22,19 +22,23 @@ from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.config.topic import LogConfig
 from raftkafka.storage import producer_snapshots
+from raftkafka.storage.bounds_file import UNKNOWN_OFFSET
 from raftkafka.storage.checkpoints import LEADER_EPOCH_FILE, decode_leader_epochs
 from raftkafka.storage.cleaner.swap import CLEANED_SUFFIX, REPLACED_SUFFIX, SWAP_SUFFIX, finish_swaps
-from raftkafka.storage.damage.holes import LogDamage
-from raftkafka.storage.damage.opening import DamagedSegments, deriving_state
-from raftkafka.storage.damage.patch import PATCHED_SUFFIX
+from raftkafka.storage.damage.opening import DamagedSegments
+from raftkafka.storage.damage.replay import Replay
+from raftkafka.storage.index import AbortedTransaction, decode_aborted
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
 from raftkafka.storage.recovery.consistency import Expectation, require_bounds, requiring_consistency
 from raftkafka.storage.recovery.crash_recovery import OPEN_SEGMENT_US, CrashRecovery
+from raftkafka.storage.removal import Disposal, Reason, StrayLog, remove_segment
 from raftkafka.storage.segment import DELETED_SUFFIX, LOG_SUFFIX, SUFFIXES, TRANSACTION_INDEX_SUFFIX, LogSegment
 
 OPEN_LOG_US = 80
 """The estimated time to list a log's directory and create its objects."""
+_PATCHED_SUFFIX = ".patched"
+"""The suffix of a copy of a segment that release 0.6.0 had not finished."""
 
 
 def opening_log(
@@ -96,8 +100,8 @@ def opening_log(
         except CorruptRecord as error:
             observe(observed("log-rescanned", topic=topic, partition=partition, directory=directory, reason=str(error)))
             log = yield from opening.opening_damaged()
-            if log.damage is not None:
-                holes = ",".join(map(str, log.damage.holes))
+            if log.damage.is_damaged:
+                holes = ",".join(map(str, log.damage.unaccepted_holes))
                 observe(observed("log-damaged", topic=topic, partition=partition, reason=f"the offsets {holes} cannot be read"))
         opening.delete_orphans(log)
     except (CorruptRecord, DiskError, ApiError) as error:
@@ -128,8 +132,9 @@ class _Opening:
     _epochs: list[tuple[int, int]] | None = attrs.field(init=False, default=None)
     _orphans: list[str] = attrs.field(init=False, factory=list)
     """The index files without a segment."""
-    _transaction_indexes: dict[int, bytes] = attrs.field(init=False, factory=dict)
-    """The transaction indexes by base offset, before recovery changes them. Only they know of an abort marker that is corrupt."""
+    _index_files: list[bytes] = attrs.field(init=False, factory=list)
+    """The transaction indexes before recovery changes them. Only they know of an abort marker that is lost."""
+    _restored_end_offset: int = attrs.field(init=False, default=0)
 
     def find_files(self) -> None:
         """Lists the segments, and finishes what the previous process left unfinished."""
@@ -141,14 +146,14 @@ class _Opening:
         stems = {name.removesuffix(LOG_SUFFIX) for name in names if name.endswith(LOG_SUFFIX)}
         for name in names:
             stem, dot, suffix = name.rpartition(".")
-            if dot + suffix in (DELETED_SUFFIX, PATCHED_SUFFIX):
+            if dot + suffix in (DELETED_SUFFIX, _PATCHED_SUFFIX):
                 disk.delete(f"{directory}/{name}")
             if dot + suffix in SUFFIXES and stem not in stems:
                 self._orphans.append(f"{directory}/{name}")
             if dot + suffix == TRANSACTION_INDEX_SUFFIX and stem.isdigit():
-                self._transaction_indexes[int(stem)] = disk.read_file(f"{directory}/{name}")
+                self._index_files.append(disk.read_file(f"{directory}/{name}"))
         self._segments = [LogSegment(disk, directory, offset) for offset in sorted(int(stem) for stem in stems if stem.isdigit())]
-        _drop_before(self._segments, self.log_start_offset)
+        self._handle_old_segments()
         self._epochs = _read_epochs(disk, directory) if LEADER_EPOCH_FILE in names else None
         if self._epochs and self._segments and not self.expected.knows_end:
             # Only a roll writes a snapshot at the base offset of a segment, so another segment came before this one.
@@ -156,11 +161,30 @@ class _Opening:
             start_offset = max(self.log_start_offset, min(epoch_start for _, epoch_start in self._epochs))
             self.expected = self.expected.with_epochs_from(start_offset, has_predecessor=has_predecessor)
 
+    def _handle_old_segments(self) -> None:
+        """Serves the segments below the log start offset if an operator has put them back, and otherwise removes them.
+
+        The previous process may not have got to their deletion, or a power failure may have undone it in part.
+        """
+        segments, bounds = self._segments, self.expected.bounds
+        knows_files = bounds.first_file_offset != UNKNOWN_OFFSET
+        if knows_files and segments and segments[0].base_offset < bounds.first_file_offset:
+            self._restored_end_offset = max(bounds.start_offset, bounds.restored_end_offset)
+            self.log_start_offset = min(self.log_start_offset, segments[0].base_offset)
+        disposal: Disposal = Reason.RETENTION
+        if self.is_checked and not knows_files:
+            why = "the segments are below the log start offset, and an operator may have put them back"
+            disposal = StrayLog(self.disk, self.directory, why=why, observe=self.observe)
+        while len(segments) > 1 and segments[1].base_offset <= self.log_start_offset:
+            remove_segment(self.disk, segments.pop(0), disposal)
+
     def opening_intact(self, *, clean: bool, nothing_lost: bool) -> Generator[int, None, PartitionLog]:
         """Opens a log that has at most the damage of a crash. Raises `CorruptRecord` for any other log."""
         disk, segments, epochs = self.disk, self._segments, self._epochs
         if self.expected.needs_scan:
             raise CorruptRecord("the previous process had found damage")
+        if self._restored_end_offset:
+            raise CorruptRecord(f"the segments before offset {self._restored_end_offset} are back")
         scanned: CrashRecovery | None = None
         if clean and segments:
             clean = (yield from _load_clean(segments)) and (epochs is not None or _is_empty(segments))
@@ -206,18 +230,27 @@ class _Opening:
         yield from found.loading()
         log = self._log_of(found.segments)
         log.epochs.load(self._epochs or [])
-        log.damage = LogDamage()
-        yield from deriving_state(
-            self.disk, log, expected=self.expected, transaction_indexes=self._transaction_indexes, lost_end=found.lost_end
-        )
+        log.epochs.truncate_from_end(log.log_end_offset)
+        log.damage.load(start_offset=log.log_start_offset, end_offset=log.log_end_offset)
+        if self.expected.may_be_torn:
+            producer_snapshots.delete_after(self.disk, self.directory, log.recovery_point)
+        yield from Replay(self.disk, log, self._known_aborts(log)).replaying()
         if log.segments.active.next_offset < log.log_start_offset:
-            log.truncate_fully_and_start_at(log.log_start_offset)
+            log.truncate_fully_and_start_at(log.log_start_offset, Reason.RETENTION)
         return log
+
+    def _known_aborts(self, log: PartitionLog) -> list[AbortedTransaction]:
+        """Returns the entries of the transaction indexes for the offsets that the log had. Later ones may be from a truncated history."""
+        expected = self.expected
+        end_offset = max(log.log_end_offset, expected.bounds.end_offset if expected.knows_start else 0)
+        if expected.may_be_torn:
+            end_offset = min(end_offset, self.recovery_point)
+        return [entry for data in self._index_files for entry in decode_aborted(data) if entry.last_offset < end_offset]
 
     def delete_orphans(self, log: PartitionLog) -> None:
         """Deletes the index files that an interrupted deletion left. A missing segment keeps its transaction index."""
         if self._orphans:
-            kept = {segment.transaction_index.path for segment in log.segments if segment.holes}
+            kept = {segment.transaction_index.path for segment in log.segments if segment.transaction_index.entries}
             for path in self._orphans:
                 if path not in kept:
                     self.disk.delete(path)
@@ -227,7 +260,10 @@ class _Opening:
             segment.close()
 
     def _log_of(self, segments: Sequence[LogSegment]) -> PartitionLog:
-        return self.new_log(segments=segments, log_start_offset=max(self.log_start_offset, segments[0].base_offset if segments else 0))
+        log = self.new_log(segments=segments, log_start_offset=max(self.log_start_offset, segments[0].base_offset if segments else 0))
+        log.deleted_end_offset = self.log_start_offset
+        log.damage.restored_end_offset = self._restored_end_offset or self.expected.bounds.restored_end_offset
+        return log
 
 
 def _load_derived(
@@ -255,7 +291,7 @@ def _load_derived(
             end_offset=scanned.start_offset if scanned is not None and not scanned.has_producers else None,
         )
     if segments and segments[-1].next_offset < start_offset:
-        log.truncate_fully_and_start_at(start_offset)
+        log.truncate_fully_and_start_at(start_offset, Reason.RETENTION)
     yield OPEN_LOG_US
 
 
@@ -265,15 +301,6 @@ def _read_epochs(disk: Disk, directory: str) -> list[tuple[int, int]] | None:
         return decode_leader_epochs(disk.read_file(f"{directory}/{LEADER_EPOCH_FILE}"))
     except CorruptRecord:
         return None
-
-
-def _drop_before(segments: list[LogSegment], log_start_offset: int) -> None:
-    """Deletes the segments below the log start offset.
-
-    Retention had already removed them, but a power failure may have undone any of its renames, which would look like a gap in the log.
-    """
-    while len(segments) > 1 and segments[1].base_offset <= log_start_offset:
-        segments.pop(0).delete()
 
 
 def _is_empty(segments: Sequence[LogSegment]) -> bool:

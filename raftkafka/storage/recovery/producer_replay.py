@@ -5,12 +5,12 @@ Sources: KIP-98, KIP-360.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Iterable
 
-from raftkafka.storage.damage.holes import Hole, LostMarker
+from raftkafka.storage.damage.holes import Hole
 from raftkafka.storage.index import AbortedTransaction
 from raftkafka.storage.producers import ProducerStates
-from raftkafka.storage.record_batch import CONTROL_FLAG, BatchHeader, read_end_transaction_marker, read_header, validate
+from raftkafka.storage.record_batch import CONTROL_FLAG, BatchHeader, read_end_transaction_marker, validate
 from raftkafka.storage.segment import LogSegment
 from raftkafka.storage.segments import SegmentList
 
@@ -50,9 +50,8 @@ def replaying_producers(
             if batch_count % BATCHES_PER_STEP == 0:
                 yield BATCHES_PER_STEP * WALK_US
             if isinstance(item, Hole):
-                for marker in item.markers:
-                    if marker.offset >= start_offset:
-                        replay_marker(producers, marker)
+                if item.start_offset >= start_offset:
+                    replay_hole(producers, item, segment.transaction_index.entries)
                 continue
             aborted = replay_batch(producers, segment, *item)
             if aborted is not None and rebuild_index_from is not None and aborted.last_offset >= rebuild_index_from:
@@ -72,9 +71,18 @@ def replay_batch(producers: ProducerStates, segment: LogSegment, position: int, 
     return None if marker is None else producers.marker_appended(header, header.last_offset, marker)
 
 
-def replay_marker(producers: ProducerStates, marker: LostMarker) -> AbortedTransaction | None:
-    """Like `replay_batch`, for a marker that was in a hole."""
-    return producers.marker_appended(read_header(marker.encode()), marker.offset, marker.content)
+def replay_hole(producers: ProducerStates, hole: Hole, aborts: Iterable[AbortedTransaction]) -> None:
+    """Updates the producer state with what is still known of a hole: its headers, and the abort markers that a transaction index lists.
+
+    A consumer may get a corrupt batch, so its transaction must hold the last stable offset back like any other.
+    """
+    known: dict[int, BatchHeader | AbortedTransaction] = {header.last_offset: header for header in hole.headers}
+    known |= {entry.last_offset: entry for entry in aborts if hole.start_offset <= entry.last_offset < hole.end_offset}
+    for offset, item in sorted(known.items()):
+        if isinstance(item, AbortedTransaction):
+            producers.end_transaction(item.producer_id, offset)
+        elif item.producer_id >= 0 and not item.is_control:
+            producers.appended(item, item.base_offset, offset)
 
 
 def recalled_batches(segments: SegmentList, end_offset: int) -> list[BatchHeader]:

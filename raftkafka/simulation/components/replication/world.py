@@ -46,6 +46,7 @@ from raftkafka.simulation.disk import SimDisk
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.record_batch import Record as LogRecord
 from raftkafka.storage.record_batch import build_batch, decode_records, patch_offset_and_epoch, read_header
+from raftkafka.storage.removal import Reason
 
 TOPIC_ID = TopicId(b"topic-0123456789")
 KEY = PartitionKey(TOPIC_ID, 0)
@@ -260,7 +261,7 @@ class World:
         """Gives a node an existing log. Each item is (leader epoch, one letter per record), and each record is its own batch."""
         log = self.nodes[node_id].logs.create(key, TOPIC, LogConfig(), START_MS)
         if start_offset:
-            log.truncate_fully_and_start_at(start_offset)
+            log.truncate_fully_and_start_at(start_offset, Reason.DIVERGENCE)
         for epoch, letters in epochs:
             for letter in letters:
                 records = batch(letter)

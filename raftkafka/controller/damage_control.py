@@ -1,0 +1,58 @@
+"""Marks the replicas that their brokers report as damaged. `election.py` keeps a marked replica out of an ISR that has an intact member.
+
+Invariants
+- A heartbeat that can unfence a broker lists all its damaged logs, so a replica that is damaged at startup is marked before it can lead.
+- Setting or removing a mark bumps the leader epoch. That fences every fetch and every ISR proposal from before the change, so a damaged
+  follower can truncate its log without being added to the ISR for records that it had (`replication/refetch.py`).
+"""
+
+from __future__ import annotations
+
+from raftkafka.base.ids import PartitionKey
+from raftkafka.base.observed import ObservedEvent, observed
+from raftkafka.config.broker import BrokerSettings
+from raftkafka.controller.decision import Decision
+from raftkafka.controller.election import Election, PartitionTarget, change_partition
+from raftkafka.controller.leader_changes import active_brokers, may_lead, observe_changes
+from raftkafka.controller.policy import TopicPolicy
+from raftkafka.metadata.control_messages import BrokerHeartbeat
+from raftkafka.metadata.damage_marks import Mark, mark_record
+from raftkafka.metadata.image import MetadataImage
+from raftkafka.metadata.records import PartitionChangeRecord, Record
+
+
+def decide_damage_marks(image: MetadataImage, request: BrokerHeartbeat, settings: BrokerSettings) -> Decision:
+    """Brings the marks of the sender's replicas up to date, together with the ISR changes and elections that follow from them."""
+    node_id = request.node_id
+    policy = TopicPolicy(image, settings)
+    live = active_brokers(image)
+    marks: list[Record] = []
+    changes: list[PartitionChangeRecord] = []
+    events: list[ObservedEvent] = []
+    for key, report in {PartitionKey(each.topic_id, each.partition): each for each in request.logs}.items():
+        partition = image.partition(key)
+        if partition is None or node_id not in partition.replicas or report.leader_epoch < 0:
+            continue
+        topic = image.topics.by_id[key.topic_id].name
+        has_changed = report.is_damaged != (node_id in partition.damaged)
+        if has_changed:
+            mark = Mark.DAMAGED if report.is_damaged else None
+            partition = partition.with_mark(node_id, mark)
+            marks.append(mark_record(key, node_id, mark))
+            kind = "replica-damaged" if report.is_damaged else "replica-no-longer-damaged"
+            events.append(observed(kind, partition=f"{topic}-{key.partition}", node=node_id))
+        elif not report.is_damaged:
+            continue
+        change = change_partition(
+            key,
+            partition,
+            PartitionTarget(bumps_leader_epoch=has_changed),
+            min_isr=policy.min_isr(topic, len(partition.replicas)),
+            election=Election.ONLINE,
+            may_lead=may_lead(image, partition, live),
+            decisions=settings.decisions,
+            disabled_rules=settings.disabled_rules,
+        )
+        if change is not None:
+            changes.append(change)
+    return Decision(records=[*marks, *changes], observed=[*events, *observe_changes(image, changes)])

@@ -1,0 +1,96 @@
+"""Decides what a reader gets at a hole of a damaged log (`storage/damage/`).
+
+While an intact replica may be available, the reader gets the retriable KAFKA_STORAGE_ERROR, and then reads from that replica. Otherwise a
+consumer gets what Apache Kafka serves from the same files:
+
+| the batches of the hole | what a consumer gets |
+| --- | --- |
+| are missing | It skips them. |
+| have wrong checksums | It gets them, and decides itself what to do. |
+| cannot be parsed | It gets CORRUPT_MESSAGE, and can seek past the hole. |
+
+A follower gets CORRUPT_MESSAGE together with empty batches that cover the hole. Its log then has the same hole.
+"""
+
+from __future__ import annotations
+
+from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.base.ids import NodeId
+from raftkafka.protocol.fetch_codec import FetchPartitionResult
+from raftkafka.replication.partition import Partition
+from raftkafka.replication.replicas import Replicas
+from raftkafka.storage.damage.holes import Hole
+from raftkafka.storage.partition_log import LogRead
+
+RETURN_GRACE_MS = 5_000
+"""How long a damaged leader expects an intact replica that is down. When a whole cluster starts, its nodes do not return together."""
+
+
+def unaccepted_hole_at(partition: Partition, offset: int) -> Hole | None:
+    """Returns the hole in which `PartitionLog.read` would fail, or None."""
+    damage = partition.log.damage
+    hole = damage.hole_at(offset)
+    return None if hole is None or damage.is_accepted(hole) else hole
+
+
+def read_for_consumer(
+    replicas: Replicas, partition: Partition, offset: int, *, end_offset: int, max_bytes: int, at_least_one_batch: bool = True
+) -> LogRead:
+    """Like `PartitionLog.read`, but also reads in a hole if no intact replica is available."""
+    log = partition.log
+    hole = unaccepted_hole_at(partition, offset)
+    if hole is None or offset >= end_offset or not serves_holes(replicas, partition):
+        return log.read(offset, max_bytes=max_bytes, end_offset=end_offset, at_least_one_batch=at_least_one_batch)
+    if hole.is_missing:
+        return log.read_empty(offset, end_offset=min(end_offset, hole.end_offset))
+    position = hole.position
+    for header in hole.headers:
+        if offset < header.next_offset <= end_offset:
+            return log.read_unchecked(header, position)
+        position += header.size_bytes
+    raise ApiError(ErrorCode.CORRUPT_MESSAGE, f"the batches of {partition} at the offsets {hole} are corrupt")
+
+
+def read_for_coordinator(replicas: Replicas, partition: Partition, offset: int, *, max_bytes: int) -> LogRead:
+    """Like `read_for_consumer`, but also waits for an intact replica that is down. Lost coordinator state would affect other partitions."""
+    log = partition.log
+    if _intact_replicas(replicas, partition):
+        return log.read(offset, max_bytes=max_bytes)
+    return read_for_consumer(replicas, partition, offset, end_offset=log.log_end_offset, max_bytes=max_bytes)
+
+
+def describe_hole(replicas: Replicas, partition: Partition, offset: int, result: FetchPartitionResult) -> bool:
+    """Describes the hole at `offset` to a follower. Returns false if there is none, or if the controller may still elect another leader."""
+    hole = unaccepted_hole_at(partition, offset)
+    if hole is None or not _is_marked_in_isr(replicas, partition):
+        return False
+    read = partition.log.read_empty(offset, end_offset=hole.end_offset)
+    result.error_code = int(ErrorCode.CORRUPT_MESSAGE)
+    result.records = read.records
+    result.records_size = read.size_bytes
+    return True
+
+
+def serves_holes(replicas: Replicas, partition: Partition) -> bool:
+    """Returns whether a damaged replica has no intact one to wait for. A live one either joins the ISR, or copies the hole."""
+    if not _is_marked_in_isr(replicas, partition):
+        return False
+    intact = _intact_replicas(replicas, partition)
+    if any(replicas.is_eligible_for_isr(node_id, -1, partition.key) for node_id in intact):
+        return False
+    leader = partition.leader
+    return not intact or (leader is not None and replicas.throttle.now_ms >= leader.elected_ms + RETURN_GRACE_MS)
+
+
+def _is_marked_in_isr(replicas: Replicas, partition: Partition) -> bool:
+    """Returns whether the controller knows of the damage, and has found no intact replica in the ISR."""
+    registration = replicas.image.partition(partition.key)
+    return registration is not None and replicas.node_id in registration.damaged and replicas.node_id in registration.isr
+
+
+def _intact_replicas(replicas: Replicas, partition: Partition) -> list[NodeId]:
+    """Returns the replicas on registered brokers that are not marked as damaged."""
+    registration = replicas.image.partition(partition.key)
+    if registration is None:
+        return []
+    return [node_id for node_id in registration.replicas if node_id not in registration.damaged and node_id in replicas.brokers]

@@ -1,0 +1,77 @@
+"""The repair of a damaged follower: it lets the leader show that it has the records, and then truncates its log and fetches them again.
+
+A leader that is not marked as damaged may have corruption that no read has found yet. So the follower first fetches every batch that it is
+about to remove, verifies the checksums, and stores nothing. If the leader finds damage that way, the leader epoch ends, and the follower
+keeps its log. These fetches do not count as the follower's progress.
+
+Invariant: a follower truncates only in a leader epoch in which it cannot join the ISR with its earlier progress. Either the metadata marks
+it as damaged, or it has not reported any progress in this epoch.
+"""
+
+from __future__ import annotations
+
+import attrs
+
+from raftkafka.base.disk import Buffer
+from raftkafka.base.errors import CorruptRecord
+from raftkafka.base.ids import NodeId
+from raftkafka.metadata.topics import PartitionRegistration
+from raftkafka.storage.partition_log import PartitionLog
+from raftkafka.storage.record_batch import batches, crc_matches
+
+
+@attrs.define
+class Refetch:
+    """The leader has shown the records from `start_offset` up to `next_offset`."""
+
+    start_offset: int = -1
+    next_offset: int = -1
+    leader_lacks_records: bool = False
+    """Whether the follower can read a record that the leader has not shown. It then keeps what it removes, as a stray log."""
+
+    @property
+    def has_begun(self) -> bool:
+        """Whether the leader has responded to a fetch at the log end offset, and has found no divergence."""
+        return self.start_offset >= 0
+
+    def fetch_offset(self, log: PartitionLog) -> int:
+        return self.next_offset if self.has_begun else log.log_end_offset
+
+    def verify(self, log: PartitionLog, records: Buffer) -> None:
+        """Advances past the fetched batches. Raises `CorruptRecord` at a corrupt one."""
+        for position, header in batches(records):
+            if not crc_matches(records, header, position):
+                raise CorruptRecord(f"wrong checksum in the batch at offset {header.base_offset}")
+            self.skip_to(log, header.base_offset if header.record_count else header.next_offset, is_expected=_is_compacted(log))
+            self.next_offset = max(self.next_offset, header.next_offset)
+
+    def skip_to(self, log: PartitionLog, offset: int, *, is_expected: bool) -> None:
+        """Advances past offsets for which the leader has no records."""
+        if offset > self.next_offset:
+            hole = log.damage.hole_at(self.next_offset)
+            is_unreadable_here = hole is not None and offset <= hole.end_offset
+            if not is_expected and not is_unreadable_here and self.next_offset < log.log_end_offset:
+                self.leader_lacks_records = True
+            self.next_offset = offset
+
+
+def begin_refetch(node_id: NodeId, log: PartitionLog, registration: PartitionRegistration) -> Refetch | None:
+    """Returns the repair of a follower, or None if it follows as usual. Call it only where the module's invariant holds."""
+    is_eligible = node_id in registration.isr or node_id in registration.elr
+    if not log.damage.is_damaged or is_eligible or registration.leader in registration.damaged:
+        return None
+    return Refetch()
+
+
+def refetch_offset(log: PartitionLog) -> int:
+    """Returns the offset from which a damaged log fetches again, which is its first damaged offset.
+
+    A compacted log starts anew. The leader may have removed a tombstone or a marker that the batches before the hole still need.
+    """
+    if _is_compacted(log):
+        return log.log_start_offset
+    return max(log.damage.unaccepted_holes[0].start_offset, log.log_start_offset)
+
+
+def _is_compacted(log: PartitionLog) -> bool:
+    return log.config.compact or log.has_gaps

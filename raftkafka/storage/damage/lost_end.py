@@ -1,0 +1,34 @@
+"""Continues a log that has lost its last records, once its partition has a leader again.
+
+Until then, the transaction index keeps the entries of the abort markers that were among those records.
+"""
+
+from __future__ import annotations
+
+from raftkafka.storage.damage.holes import abort_marker
+from raftkafka.storage.index import AbortedTransaction
+from raftkafka.storage.partition_log import PartitionLog
+from raftkafka.storage.producers import AppendOrigin
+
+
+def lost_aborts(log: PartitionLog) -> list[AbortedTransaction]:
+    """Returns the aborted transactions that have records in the log, but whose markers were after its end."""
+    entries = log.segments.active.transaction_index.entries
+    return [entry for entry in entries if entry.first_offset < log.log_end_offset <= entry.last_offset]
+
+
+def accept_end(log: PartitionLog, *, leader_epoch: int | None) -> None:
+    """Forgets the lost records. Raises `ApiError` or `DiskError`.
+
+    A leader appends the lost abort markers again, because the producer's next commit would otherwise commit the aborted records.
+    `leader_epoch` is None if another replica leads, from which this log gets the markers.
+    """
+    aborts = lost_aborts(log)
+    log.segments.active.transaction_index.truncate_to(log.log_end_offset)
+    log.damage.expected_end_offset = 0
+    log.bounds_row.write(log.bounds)
+    if leader_epoch is None:
+        return
+    for aborted in aborts:
+        marker = abort_marker(aborted, log.producers)
+        log.append_as_leader(marker, leader_epoch=leader_epoch, wall_ms=log.segments.active.max_timestamp, origin=AppendOrigin.COORDINATOR)

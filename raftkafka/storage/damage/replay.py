@@ -1,0 +1,89 @@
+"""Rebuilds the leader epochs, the transaction indexes and the producer state of a log that was scanned at startup.
+
+Up to the first hole, they follow from the batches alone. From there on, the batches no longer tell everything, so the log keeps what its
+files said: every entry of a transaction index, every producer snapshot, and the leader epochs that began in a hole.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Sequence
+
+from raftkafka.base.disk import Disk
+from raftkafka.storage import producer_snapshots
+from raftkafka.storage.damage.examination import SEGMENT_US
+from raftkafka.storage.damage.holes import Hole
+from raftkafka.storage.index import AbortedTransaction
+from raftkafka.storage.leader_epochs import LeaderEpochCache
+from raftkafka.storage.partition_log import PartitionLog
+from raftkafka.storage.producers import ProducerStates
+from raftkafka.storage.recovery.producer_replay import BATCHES_PER_STEP, WALK_US, replay_batch, replay_hole
+from raftkafka.storage.segment import LogSegment
+
+
+class Replay:
+    """One pass over a log whose holes are known. `known_aborts` are the entries that its transaction indexes had."""
+
+    def __init__(self, disk: Disk, log: PartitionLog, known_aborts: Sequence[AbortedTransaction]) -> None:
+        self._disk = disk
+        self._log = log
+        self._known_aborts = known_aborts
+        self._producers = ProducerStates()
+        self._epochs = LeaderEpochCache(lambda: log.log_end_offset)
+        self._aborts: dict[int, AbortedTransaction] = {}
+        """The new entries of the transaction indexes, by the offset of their markers."""
+
+    def replaying(self) -> Generator[int, None, None]:
+        """Replays the log in steps, and replaces its derived state. Raises `CorruptRecord` or `DiskError`."""
+        disk, log = self._disk, self._log
+        holes = [hole for segment in log.segments for hole in segment.holes if hole.start_offset < hole.end_offset]
+        intact_end_offset = holes[0].start_offset if holes else log.log_end_offset
+        first_offset = log.segments[0].base_offset
+        producer_snapshots.load_newest(disk, log.directory, self._producers, first_offset, first_offset)
+        if log.has_gaps:  # Compaction may have removed the marker of a transaction whose records were all deleted.
+            self._producers.forget_open_transactions()
+        # Without a hole, all snapshots are written anew. One from the time of a hole lacks the batches that were in it.
+        producer_snapshots.delete_after(disk, log.directory, log.log_end_offset if holes else first_offset)
+        for segment in log.segments:
+            if first_offset < segment.base_offset <= intact_end_offset:
+                producer_snapshots.write(disk, log.directory, self._producers, segment.base_offset)
+            yield from self._replaying_segment(segment)
+            yield SEGMENT_US
+        self._aborts |= {entry.last_offset: entry for entry in self._known_aborts if entry.last_offset >= intact_end_offset}
+        self._replace_indexes()
+        log.epochs.clear()
+        log.epochs.extend(self._epochs.entries)
+        log.epochs.truncate_from_start(log.log_start_offset)
+        yield from log.reloading_producers()
+        log.indexes_rebuilt()
+
+    def _replaying_segment(self, segment: LogSegment) -> Generator[int, None, None]:
+        for count, item in enumerate(segment.walk_with_holes(), 1):
+            if isinstance(item, Hole):
+                self._keep_epochs_of(item)
+                replay_hole(self._producers, item, self._known_aborts)
+                continue
+            position, header = item
+            if header.partition_leader_epoch != self._epochs.latest_epoch:
+                self._epochs.assign(header.partition_leader_epoch, header.base_offset)
+            entry = replay_batch(self._producers, segment, position, header)
+            if entry is not None:
+                self._aborts[entry.last_offset] = entry
+            if count % BATCHES_PER_STEP == 0:
+                yield BATCHES_PER_STEP * WALK_US
+
+    def _keep_epochs_of(self, hole: Hole) -> None:
+        known_epochs = self._log.epochs
+        starts = [hole.start_offset, *(start for _, start in known_epochs.entries if hole.start_offset < start < hole.end_offset)]
+        for start_offset in starts:
+            epoch = known_epochs.epoch_at(start_offset)
+            if epoch > self._epochs.latest_epoch and start_offset < hole.end_offset:
+                self._epochs.assign(epoch, start_offset)
+
+    def _replace_indexes(self) -> None:
+        """Gives each entry to the segment of its marker. The active segment also gets those beyond the end (`lost_end.py`)."""
+        segments = self._log.segments
+        entries: dict[LogSegment, list[AbortedTransaction]] = {segment: [] for segment in segments}
+        for offset in sorted(self._aborts):
+            entries[segments.at(offset)].append(self._aborts[offset])
+        for segment in segments:
+            segment.transaction_index.replace(entries[segment])

@@ -1,0 +1,123 @@
+"""The owner of everything that a log knows about damage to its files, and about other changes that no broker has made."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Sequence
+
+from raftkafka.base.disk import Disk
+from raftkafka.storage.damage.holes import Hole
+from raftkafka.storage.segments import SegmentList
+
+ACCEPTED_LOSS_FILE = "accepted-loss"
+"""The file in a partition's directory with the holes that an operator has accepted, one range such as `4-7` per line."""
+
+
+class LogDamage:
+    """The damage of one log. Its fields keep their initial values as long as only brokers have touched the log's files."""
+
+    __slots__ = (
+        "_accepted",
+        "_disk",
+        "_path",
+        "_segments",
+        "expected_end_offset",
+        "holes",
+        "is_unconfirmed",
+        "needs_examination",
+        "on_change",
+        "restored_end_offset",
+    )
+
+    def __init__(self, disk: Disk, directory: str, segments: SegmentList) -> None:
+        self.holes: Sequence[Hole] = ()
+        """The holes that have offsets above the log start offset, in order. They include the accepted ones."""
+        self.needs_examination = False
+        """Whether a read has found corrupt data, so that the log may have other holes than these."""
+        self.expected_end_offset = 0
+        """If the log has lost its last records, the offset at which it had ended. It is 0 again once the partition has a leader."""
+        self.is_unconfirmed = False
+        """Whether the files are not those that this broker wrote, and the log has neither led nor matched a leader's log since."""
+        self.restored_end_offset = 0
+        """If an operator has put old segments back, the log start offset before that. It is 0 again once the log start offset advances."""
+        self.on_change: Callable[[str | None], None] = _ignore
+        """Called after a change. The argument describes new damage."""
+        self._disk = disk
+        self._path = f"{directory}/{ACCEPTED_LOSS_FILE}"
+        self._segments = segments
+        self._accepted: Sequence[Hole] = ()
+
+    @property
+    def unaccepted_holes(self) -> list[Hole]:
+        """The holes that make the replica a damaged one."""
+        return [hole for hole in self.holes if not self.is_accepted(hole)]
+
+    @property
+    def is_damaged(self) -> bool:
+        return bool(self.holes) and bool(self.unaccepted_holes)
+
+    @property
+    def needs_scan(self) -> bool:
+        """Whether the next process must scan the whole log. No file lists the holes, so a hole ends as soon as its files are back."""
+        return bool(self.holes) or self.needs_examination or self.is_unconfirmed
+
+    def is_accepted(self, hole: Hole) -> bool:
+        """Returns whether an operator has accepted the loss of a hole's records."""
+        return any(each.start_offset <= hole.start_offset and hole.end_offset <= each.end_offset for each in self._accepted)
+
+    def hole_at(self, offset: int) -> Hole | None:
+        """Returns the hole that contains `offset`, or None."""
+        return next((hole for hole in self.holes if hole.start_offset <= offset < hole.end_offset), None)
+
+    def suspect(self, reason: str) -> None:
+        """Requests an examination of the whole log, because a read has found corrupt data."""
+        if not self.needs_examination:
+            self.needs_examination = True
+            self._segments.version += 1  # Ends a round of the cleaner.
+            self.on_change(reason)
+
+    def update(self, *, start_offset: int, end_offset: int) -> None:
+        """Collects the holes of the segments between the log's offsets. Raises `DiskError`."""
+        found = (hole for segment in self._segments for hole in segment.holes)
+        holes = tuple(hole for hole in found if max(hole.start_offset, start_offset) < min(hole.end_offset, end_offset))
+        if holes != self.holes:
+            self.holes = holes
+            self._forget_unused_consent()
+            self.on_change(None)
+
+    def load(self, *, start_offset: int, end_offset: int) -> None:
+        """Like `update`, for a log that has just been scanned at startup."""
+        text = self._disk.read_file(self._path) if self._disk.exists(self._path) else b""
+        ranges = re.findall(rb"^(\d+)-(\d+)$", text, re.MULTILINE)
+        self._accepted = [Hole(start_offset=int(first), end_offset=int(last) + 1) for first, last in ranges]
+        self.is_unconfirmed = True
+        self.update(start_offset=start_offset, end_offset=end_offset)
+        self._forget_unused_consent()
+
+    def confirm(self) -> None:
+        """Records that the log leads, or matches the leader's log."""
+        if self.is_unconfirmed:
+            self.is_unconfirmed = False
+            self.on_change(None)
+
+    def accept_loss(self) -> None:
+        """Makes readers and the cleaner pass the present holes from now on. No segment changes. Raises `DiskError`."""
+        self._store_accepted(self.holes)
+        self.on_change(None)
+
+    def _forget_unused_consent(self) -> None:
+        """Forgets the accepted holes that the log no longer has, because new damage to the same offsets needs new consent."""
+        remaining = [hole for hole in self.holes if self.is_accepted(hole)]
+        if len(remaining) < len(self._accepted):
+            self._store_accepted(remaining)
+
+    def _store_accepted(self, holes: Sequence[Hole]) -> None:
+        if holes:
+            self._disk.replace_file(self._path, "".join(f"{hole}\n" for hole in holes).encode())
+        else:
+            self._disk.delete(self._path)
+        self._accepted = holes
+
+
+def _ignore(reason: str | None) -> None:
+    """Does nothing. A log has no listener until the log manager has added it."""

@@ -1,0 +1,122 @@
+"""The only place that takes records out of the files of a log. Each function needs a `Reason`, or a `StrayLog` that keeps the records.
+
+`tests/project/test_removal.py` checks that no other module of the broker truncates, deletes or renames the files of a log.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import enum
+from collections.abc import Callable
+from itertools import count
+
+from raftkafka.base.disk import Disk, write_new_file
+from raftkafka.base.observed import ObservedEvent, observed
+from raftkafka.storage.checkpoints import OFFSET_GAPS_FILE, PARTITION_METADATA_FILE
+from raftkafka.storage.segment import LOG_SUFFIX, LogSegment
+
+MAX_NAME_LENGTH = 255
+STRAY_SUFFIX = "-stray"
+COPY_CHUNK_BYTES = 1 << 20
+
+
+class Reason(enum.Enum):
+    """Why a broker may remove bytes from a log. The last two reasons remove no record."""
+
+    RETENTION = enum.auto()
+    """The records are below the log start offset, which retention or a DeleteRecords request has advanced."""
+    COMPACTION = enum.auto()
+    TOPIC_DELETION = enum.auto()
+    REASSIGNMENT = enum.auto()
+    """A completed reassignment has taken the replica from this broker."""
+    DIVERGENCE = enum.auto()
+    """This broker has written the records itself, does not know them to be committed, and the leader has others in their place."""
+    DAMAGE = enum.auto()
+    """The log is damaged, and the leader has sent an intact copy of each record (`replication/refetch.py`)."""
+    UNFINISHED_WRITE = enum.auto()
+    COPY = enum.auto()
+    """The files are a copy that this broker has made of one of its logs, or the source of such a copy that is complete."""
+
+
+class StrayLog:
+    """A new directory beside a log, for the records that are in its way. The broker never reads or deletes that directory."""
+
+    def __init__(self, disk: Disk, log_directory: str, *, why: str, observe: Callable[[ObservedEvent], None]) -> None:
+        self._disk = disk
+        self._log_directory = log_directory
+        self._why = why
+        self._observe = observe
+        self._path: str | None = None
+
+    def take(self, segment: LogSegment) -> None:
+        """Moves the files of a segment here."""
+        segment.close()
+        for path in filter(self._disk.exists, segment.paths):
+            self._disk.rename(path, self._file(path.rpartition("/")[2]))
+
+    def copy(self, segment: LogSegment, *, position: int, base_offset: int) -> None:
+        """Copies the bytes of a segment from `position` on to a new segment here. It blocks the node for as long as that takes."""
+        size_bytes = segment.file_size_bytes()
+        if position < size_bytes:
+            with contextlib.closing(self._disk.open(self._file(f"{base_offset:020d}{LOG_SUFFIX}"), create=True)) as file:
+                for start in range(position, size_bytes, COPY_CHUNK_BYTES):
+                    file.append([segment.read_bytes(start, min(COPY_CHUNK_BYTES, size_bytes - start))])
+
+    def _file(self, name: str) -> str:
+        if self._path is None:
+            self._path = self._create()
+        return f"{self._path}/{name}"
+
+    def _create(self) -> str:
+        disk = self._disk
+        parent, slash, name = self._log_directory.rpartition("/")
+        paths = (parent + slash + name_with_suffix(name, f".{number}{STRAY_SUFFIX}") for number in count(1))
+        path = next(path for path in paths if not disk.exists(path))
+        disk.make_dir(path)
+        if disk.exists(f"{self._log_directory}/{OFFSET_GAPS_FILE}"):
+            write_new_file(disk, f"{path}/{OFFSET_GAPS_FILE}", b"")
+        identity = f"{self._log_directory}/{PARTITION_METADATA_FILE}"
+        # This write also makes the new directory durable, before any segment moves there.
+        disk.replace_file(f"{path}/{PARTITION_METADATA_FILE}", disk.read_file(identity) if disk.exists(identity) else b"")
+        self._observe(observed("records-set-aside", directory=self._log_directory, new_name=path, why=self._why))
+        return path
+
+
+Disposal = Reason | StrayLog
+"""What happens to records that leave a log: they are deleted for a reason, or are kept in a stray log."""
+
+
+def remove_segment(disk: Disk, segment: LogSegment, disposal: Disposal) -> None:
+    """Closes a segment, and takes its files out of the log's directory."""
+    if isinstance(disposal, StrayLog) and disk.exists(segment.log_path) and segment.file_size_bytes():
+        disposal.take(segment)
+        return
+    segment.close()
+    for path in segment.paths:
+        disk.delete(path)
+
+
+def truncate_segment(segment: LogSegment, offset: int, disposal: Disposal) -> None:
+    """Removes the batch that contains `offset` from a segment, and all later batches."""
+    if isinstance(disposal, StrayLog):
+        position, base_offset = segment.truncation_point(offset)
+        disposal.copy(segment, position=position, base_offset=base_offset)
+    segment.truncate_to(offset)
+
+
+def truncate_file(segment: LogSegment, position: int, disposal: Disposal, *, end_offset: int) -> None:
+    """Like `truncate_segment`, for a recovery that has found invalid data at `position`. The segment then ends at `end_offset`."""
+    if isinstance(disposal, StrayLog):
+        disposal.copy(segment, position=position, base_offset=end_offset)
+    segment.truncate_at_position(position, end_offset=end_offset)
+
+
+def rename_for_deletion(disk: Disk, path: str, new_path: str, reason: Reason) -> None:
+    """Gives a file or a log's directory a name under which this process, or else the next one, deletes it."""
+    del reason  # The caller must have one.
+    disk.rename(path, new_path)
+
+
+def name_with_suffix(name: str, suffix: str) -> str:
+    """Returns a directory name with a suffix, shortened to the file system's limit if necessary."""
+    return name[: MAX_NAME_LENGTH - len(suffix)] + suffix

@@ -3,4 +3,4 @@
 Start with `decisions`, which has the central rules of replication. Then read `replication`, `raft`, `controller` and `broker`.
 """
 
-__version__ = "0.6.0.dev0"
+__version__ = "0.7.0.dev0"

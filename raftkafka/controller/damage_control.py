@@ -8,7 +8,7 @@ Invariants
 
 from __future__ import annotations
 
-from raftkafka.base.ids import PartitionKey
+from raftkafka.base.ids import NO_NODE, PartitionKey
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.decision import Decision
@@ -46,7 +46,7 @@ def decide_damage_marks(image: MetadataImage, request: BrokerHeartbeat, settings
         change = change_partition(
             key,
             partition,
-            PartitionTarget(bumps_leader_epoch=has_changed),
+            PartitionTarget(bumps_leader_epoch=has_changed and partition.leader != NO_NODE),
             min_isr=policy.min_isr(topic, len(partition.replicas)),
             election=Election.ONLINE,
             may_lead=may_lead(image, partition, live),

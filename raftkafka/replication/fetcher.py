@@ -23,7 +23,7 @@ from raftkafka.config.broker import BrokerSettings
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchPartitionResult, FetchRequestData, FetchResponseData
 from raftkafka.replication.follower import UNKNOWN_EPOCH, FetchAction, apply_fetched
 from raftkafka.replication.follower_throttle import FollowerThrottle
-from raftkafka.replication.partition import NO_REPLICA, Partition
+from raftkafka.replication.partition import NO_REPLICA, UNKNOWN_OFFSET, Partition
 from raftkafka.replication.replicas import Replicas
 from raftkafka.replication.values import CloseLeaderLink, OpenLeaderLink, SendFetch
 
@@ -226,7 +226,8 @@ class LeaderFetcher:
             current_leader_epoch=partition.leader_epoch,
             last_fetched_epoch=UNKNOWN_EPOCH if refetch is not None and refetch.has_begun else log.epochs.latest_epoch,
             log_start_offset=NO_REPLICA if partition.is_leaving or refetch is not None else log.log_start_offset,
-            high_watermark=partition.high_watermark,
+            # A fetch session omits a partition without news, but a damaged follower needs a response before it can begin.
+            high_watermark=UNKNOWN_OFFSET if refetch is not None and not refetch.has_begun else partition.high_watermark,
         )
 
     def response(self, response: FetchResponseData, now_ms: int) -> None:

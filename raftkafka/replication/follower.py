@@ -81,7 +81,6 @@ def become_follower(replicas: Replicas, partition: Partition) -> None:
     those records are removed. A log without any epochs cannot be compared with the leader's, so only its committed records are kept.
     """
     log = partition.log
-    partition.leader_deleted_end_offset = UNKNOWN_OFFSET
     if log.latest_epoch() > partition.leader_epoch:
         _, offset = log.epochs.end_offset_for(partition.leader_epoch)
         _truncate(replicas, partition, max(offset, log.log_start_offset), reason="damaged-epoch")

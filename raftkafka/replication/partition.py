@@ -115,7 +115,7 @@ class Partition:
         self.leader_high_watermark = 0
         """On a follower: the last high watermark that the leader reported. It may be beyond the end of this log."""
         self.leader_deleted_end_offset = UNKNOWN_OFFSET
-        """On a follower: the last log start offset that the leader has reported in this leader epoch."""
+        """On a follower: the last log start offset that the present leader has reported."""
         self.refetch: Refetch | None = None
         """On a damaged follower: its repair, until it truncates its log."""
 

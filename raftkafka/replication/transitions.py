@@ -29,7 +29,7 @@ from raftkafka.replication.acknowledgements import Acknowledgements
 from raftkafka.replication.delete_records import DeleteRecordsService
 from raftkafka.replication.fetcher import FetcherPool
 from raftkafka.replication.follower import become_follower
-from raftkafka.replication.partition import Leader, Partition
+from raftkafka.replication.partition import UNKNOWN_OFFSET, Leader, Partition
 from raftkafka.replication.ports import Logs
 from raftkafka.replication.refetch import begin_refetch
 from raftkafka.replication.replicas import Replicas
@@ -293,6 +293,8 @@ class Transitions:
         if not new_epoch and partition.leader_id == registration.leader and partition.leader is None:
             return
         self._resign(partition)
+        if partition.leader_id != registration.leader:
+            partition.leader_deleted_end_offset = UNKNOWN_OFFSET
         partition.leader_id = registration.leader
         # A fetch would tell the leader that a corrupt log has the records. A log with a later epoch waits until the controller has raised
         # the partition's, because the leader would make it start again.

@@ -99,14 +99,6 @@ def test_log_that_lacks_acknowledged_records_is_elected_only_on_request(world: W
     assert (world.partition("t").leader, world.partition("t").isr) == (3, (3,))
 
 
-@pytest.mark.parametrize(("epochs_ago", "leader"), [(0, 2), (1, 1)], ids=["current", "late"])
-def test_leader_that_cannot_read_its_uncommitted_records_is_replaced(epochs_ago: int, leader: int) -> None:
-    world = World().join(1, 2, 3)
-    world.create("t", [(1, 2, 3)])
-    report(world, 1, must_hand_over=True, leader_epoch=world.partition("t").leader_epoch - epochs_ago)
-    assert (world.partition("t").leader, set(world.partition("t").isr)) == (leader, {1, 2, 3})
-
-
 def test_election_waits_for_the_best_log_while_its_broker_is_fenced(world: World) -> None:
     report(world, 3, end_offset=100)
     world.kill(3)

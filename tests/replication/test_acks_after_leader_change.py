@@ -181,7 +181,8 @@ def test_gap_at_the_start_of_the_leaders_log_does_not_acknowledge_records() -> N
     compacted = batch("z")
     patch_offset_and_epoch(compacted, 0, base_offset=5, leader_epoch=1)
     log = world[2].partition().log
-    log.truncate_fully_and_start_at(1, Reason.DIVERGENCE)
+    log.truncate_fully_and_start_at(1, Reason.RETENTION)
+    log.advance_log_start(1)
     log.append_as_follower(compacted)
     world.elect(2, isr=(2,))
     world[2].partition().high_watermark = 6

@@ -5,10 +5,16 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Iterable, Mapping
 
+from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import ApiError, CorruptRecord
 from raftkafka.base.ids import PartitionKey
 from raftkafka.broker.components import Components
 from raftkafka.metadata.topics import PartitionRegistration
+from raftkafka.protocol.messages.alter_partition_reassignments import (
+    AlterPartitionReassignmentsRequest,
+    ReassignablePartition,
+    ReassignableTopic,
+)
 from raftkafka.protocol.messages.create_topics import CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest
 from raftkafka.simulation.cluster import SimCluster
@@ -103,10 +109,27 @@ class DamagedCluster:
         while offset < log.log_end_offset:
             read = log.read(offset, max_bytes=1 << 20)
             assert read.next_offset > offset
-            for buffer in read.records:
-                found += [record.value for position, _ in batches(buffer) for record in decode_records(buffer, position)]
+            found += _values_in(read.records)
             offset = read.next_offset
         return found
+
+    def consumed(self, *, start_offset: int = 0) -> list[bytes | None]:
+        """Reads what the leader serves to a consumer that does not verify checksums. Raises `ApiError` where the consumer would stop."""
+        replicas = self.components(self.partition.leader).replicas
+        partition = replicas.led_partition(self.key)
+        found: list[bytes | None] = []
+        offset = max(start_offset, partition.log.log_start_offset)
+        while offset < partition.high_watermark:
+            read = replicas.read_led(partition, offset, end_offset=partition.high_watermark, max_bytes=1 << 20)
+            found += _values_in(read.records)
+            offset = read.next_offset
+        return found
+
+    def strays(self, node_id: int) -> bytes:
+        """Returns the bytes of the segments that a node has set aside."""
+        disk = self.machine(node_id).disk
+        paths = [path for name in disk.list_dir("data") if name.endswith("-stray") for path in disk.files_in(f"data/{name}")]
+        return b"".join(disk.stored_bytes(path) for path in paths if path.endswith(".log"))
 
     def read_and_report(self, node_id: int) -> bool:
         """Reads a replica, and lets its node act on what it found. Returns whether the read has succeeded."""
@@ -129,7 +152,25 @@ class DamagedCluster:
 
     def elect_uncleanly(self) -> None:
         """Gives the operator's consent to the loss of records."""
-        request = ElectLeadersRequest(election_type=1, topic_partitions=None, timeout_ms=1_000)
+        self._request(ElectLeadersRequest(election_type=1, topic_partitions=None, timeout_ms=1_000))
+
+    def reassign(self, *replicas: int) -> None:
+        topic = ReassignableTopic(name="t", partitions=[ReassignablePartition(partition_index=0, replicas=list(replicas))])
+        self._request(AlterPartitionReassignmentsRequest(topics=[topic]))
+
+    def move_leader(self, node_id: int) -> None:
+        self.reassign(node_id, *(each for each in self.partition.replicas if each != node_id))
+        self._request(ElectLeadersRequest(election_type=0, topic_partitions=None, timeout_ms=1_000))
+        self.wait(lambda: self.components(node_id).replicas.partition(self.key).leader is not None)
+        self.world.run_for(1_000)
+
+    def delete_records(self, offset: int) -> None:
+        leader = self.partition.leader
+        replicas = self.components(leader).replicas
+        self._deliver(leader, lambda now_ms: replicas.delete_records([(self.key, offset)], timeout_ms=1_000, now_ms=now_ms, done=list))
+        self.world.run_for(2_000)
+
+    def _request(self, request: object) -> None:
         node_id = int((controller_of(self.world) or "").removeprefix("n"))
         controller = self.components(node_id).controller
         assert controller is not None
@@ -173,6 +214,10 @@ class DamagedCluster:
         self._deliver(node_id, lambda now_ms: controller.handle(CreateTopicsRequest(topics=[topic]), lambda reply: None, now_ms))
         self.wait(lambda: topic_name in controller.pending.topics.by_name)
         return PartitionKey(controller.pending.topics.by_name[topic_name].topic_id, 0)
+
+
+def _values_in(buffers: Iterable[Buffer]) -> list[bytes | None]:
+    return [record.value for buffer in buffers for position, _ in batches(buffer) for record in decode_records(buffer, position)]
 
 
 Damage = Callable[[SimDisk], None]

@@ -6,12 +6,10 @@ from itertools import permutations
 
 import pytest
 
-from raftkafka.base.errors import ApiError
+from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE
-from raftkafka.protocol.api_keys import ApiKey
-from raftkafka.storage.record_batch import Record, batches, build_batch
-from tests.late_requests.coverage import covers
-from tests.simulation.damaged_cluster import DAMAGES, DIRECTORY, NODES, VALUES, DamagedCluster, segment
+from raftkafka.storage.record_batch import HEADER_SIZE, Record, build_batch
+from tests.simulation.damaged_cluster import DAMAGES, NODES, VALUES, DamagedCluster, segment
 
 pytestmark = pytest.mark.slow
 
@@ -41,26 +39,169 @@ def test_oldest_segment_is_deleted_on_every_replica(order: tuple[int, ...]) -> N
     for node_id in NODES:
         DAMAGES["first segment removed"](cluster.machine(node_id).disk)
     cluster.start(*order[:2], run_ms=5_000)
-    assert cluster.log(cluster.partition.leader).earliest_offset() == 4
+    assert cluster.consumed() == VALUES[4:]
     cluster.produce(b"new")
     cluster.start(order[2])
     assert_replicas_have(cluster, [*VALUES[4:], b"new"])
 
 
 @pytest.mark.parametrize("is_graceful", [False, True], ids=["killed", "stopped"])
-def test_replicas_that_are_damaged_in_different_places_repair_each_other(is_graceful: bool) -> None:
-    cluster = DamagedCluster()
+def test_replicas_that_are_damaged_in_different_places_keep_their_files_until_the_loss_is_accepted(is_graceful: bool) -> None:
+    cluster = DamagedCluster((1, 2))
     (cluster.stop if is_graceful else cluster.kill)(NODES)
-    damages = {1: ("first segment removed", "header zeroed"), 2: ("middle segment removed", "record corrupt"), 3: ("last segment removed",)}
-    for node_id, names in damages.items():
-        for name in names:
-            DAMAGES[name](cluster.machine(node_id).disk)
-    cluster.start(*NODES)
+    DAMAGES["first segment zeroed"](cluster.machine(1).disk)
+    DAMAGES["middle segment removed"](cluster.machine(2).disk)
+    files = [cluster.machine(node_id).disk.stored_bytes(segment(index)) for node_id in (1, 2) for index in range(2)]
+    cluster.start(*NODES, run_ms=8_000)
+    cluster.read_and_report(1)
+    assert cluster.partition.damaged == (1, 2)
+    cluster.move_leader(2)
+    cluster.produce(b"new")
+    assert cluster.consumed() == [*VALUES[:4], *VALUES[8:], b"new"]
+    assert [cluster.machine(node_id).disk.stored_bytes(segment(index)) for node_id in (1, 2) for index in range(2)] == files
+
+    cluster.elect_uncleanly()
+    assert_replicas_have(cluster, [*VALUES[:4], *VALUES[8:], b"new"])
+    assert all(value in cluster.strays(1) for value in VALUES[4:8])
+
+
+def test_follower_keeps_its_log_if_the_leader_cannot_show_the_records() -> None:
+    """No read has found the leader's corruption, so it seems intact. The follower has the only readable copy of that record."""
+    cluster = DamagedCluster((1, 2))
+    cluster.stop([2])
+    DAMAGES["middle segment removed"](cluster.machine(2).disk)
+    cluster.machine(1).disk.flip_bit(segment(2), HEADER_SIZE + 8)
+    cluster.start(2, run_ms=5_000)
+    assert cluster.partition.damaged == (1, 2)
+    assert VALUES[8] in cluster.machine(2).disk.stored_bytes(segment(2))
+
+
+def test_damaged_follower_keeps_what_a_leader_that_starts_later_lacks() -> None:
+    cluster = DamagedCluster((1, 2))
+    cluster.stop(NODES)
+    DAMAGES["first segment removed"](cluster.machine(1).disk)
+    DAMAGES["record corrupt"](cluster.machine(2).disk)
+    cluster.start(*NODES, run_ms=3_000)
+    assert_replicas_have(cluster, VALUES[4:])
+    assert all(value in cluster.strays(2) for value in (VALUES[0], *VALUES[2:4]))
+
+
+@pytest.mark.parametrize(
+    ("damage", "served"),
+    [("middle segment removed", VALUES[:4] + VALUES[8:]), ("record corrupt", [VALUES[0], b"re?ord-01", *VALUES[2:]])],
+)
+def test_partition_without_an_intact_replica_serves_what_apache_kafka_serves(damage: str, served: list[bytes]) -> None:
+    cluster = with_stale_follower()
+    DAMAGES[damage](cluster.machine(1).disk)
+    cluster.start(1, run_ms=2_000)
+    cluster.read_and_report(1)
+    with pytest.raises(ApiError) as caught:  # The other replica may be about to return.
+        cluster.consumed()
+    assert caught.value.code is ErrorCode.KAFKA_STORAGE_ERROR
+    cluster.world.run_for(6_000)
+    cluster.produce(b"newer")
+    assert cluster.consumed() == [*served, b"new", b"newer"]
+
+
+def test_consumer_must_seek_past_bytes_that_are_no_batches() -> None:
+    cluster = DamagedCluster((1,), min_isr=1)
+    DAMAGES["header zeroed"](cluster.machine(1).disk)
+    cluster.kill([1])
+    cluster.start(1, run_ms=3_000)
+    cluster.read_and_report(1)
+    with pytest.raises(ApiError) as caught:
+        cluster.consumed()
+    assert caught.value.code is ErrorCode.CORRUPT_MESSAGE
+    assert cluster.consumed(start_offset=6) == VALUES[6:]
+
+
+def test_reassignment_waits_while_its_source_is_damaged() -> None:
+    cluster = DamagedCluster((1,), min_isr=1)
+    cluster.stop([1])
+    DAMAGES["middle segment removed"](cluster.machine(1).disk)
+    cluster.start(1, run_ms=2_000)
+    cluster.reassign(2)
+    cluster.world.run_for(5_000)
+    assert (cluster.partition.damaged, cluster.partition.removing_replicas) == ((1, 2), (1,))
+    cluster.elect_uncleanly()
+    cluster.wait(lambda: cluster.partition.replicas == (2,))
+    assert_replicas_have(cluster, VALUES[:4] + VALUES[8:])
+
+
+def test_other_replicas_keep_the_records_that_the_leader_has_lost_at_its_start() -> None:
+    cluster = DamagedCluster()
+    cluster.stop([1])
+    DAMAGES["first segment removed"](cluster.machine(1).disk)
+    cluster.start(1)
+    cluster.wait_until_healthy()
+    cluster.move_leader(1)
+    cluster.produce(b"new")
+    assert [cluster.log(node_id).log_start_offset for node_id in NODES] == [4, 0, 0]
+    cluster.delete_records(2)
+    assert [cluster.log(node_id).log_start_offset for node_id in NODES] == [4, 2, 2]
+
+
+def test_stale_follower_keeps_the_records_that_the_leader_has_lost_at_its_start() -> None:
+    cluster = with_stale_follower()
+    cluster.start(1, run_ms=2_000)
+    cluster.log(1).roll()
+    cluster.produce(b"newer")
+    cluster.stop([1])
+    for index in range(3):
+        cluster.machine(1).disk.remove_externally(segment(index))
+    cluster.start(1, 2)
+    assert_replicas_have(cluster, [b"newer"])
+    assert all(value in cluster.strays(2) for value in VALUES)
+
+
+def test_follower_keeps_restored_segments_until_the_leader_deletes_records_again() -> None:
+    cluster = DamagedCluster(properties={"log.retention.check.interval.ms": "200"})
+    backup = cluster.machine(2).disk.read_file(segment(0))
+    cluster.delete_records(4)
+    assert not cluster.machine(2).disk.exists(segment(0))
+    cluster.stop([2])
+    cluster.machine(2).disk.replace_file(segment(0), backup)
+    for _ in range(2):
+        cluster.start(2, run_ms=2_000)
+        cluster.produce(b"new")
+        assert cluster.values(2)[:12] == VALUES
+        cluster.kill([2])
+    cluster.start(2, run_ms=2_000)
+    cluster.delete_records(6)
+    assert cluster.log(2).log_start_offset == 6
+
+
+@pytest.mark.parametrize("restarts", [0, 1])
+def test_restored_log_that_diverges_from_its_leader_is_set_aside(restarts: int) -> None:
+    cluster = DamagedCluster((1, 2), min_isr=1)
+    cluster.stop([2, 1])
+    cluster.machine(2).disk.open(segment(2)).append([build_batch([Record(0, 1_000, None, b"restored")], base_offset=12, leader_epoch=0)])
+    for _ in range(restarts):
+        cluster.start(2, run_ms=3_000)
+        cluster.kill([2])
+    cluster.start(1, 2)
     assert_replicas_have(cluster, VALUES)
+    assert b"restored" in cluster.strays(2)
 
 
-@pytest.mark.parametrize("damage", ["record corrupt", "first segment removed", "middle segment removed"])
-def test_leader_with_a_hole_keeps_its_newer_records_and_fills_the_hole_from_a_stale_follower(damage: str) -> None:
+def test_ordinary_divergence_leaves_no_stray_log() -> None:
+    cluster = DamagedCluster()
+    replicas = cluster.components(1).replicas
+
+    def append_and_crash(now_ms: int) -> None:
+        cluster.kill([2, 3])
+        replicas.append_local(cluster.key, build_batch([Record(0, 1_000, None, b"uncommitted")]), wall_ms=1_000, now_ms=now_ms)
+
+    cluster._deliver(1, append_and_crash)
+    cluster.kill([1])
+    cluster.start(2, 3, run_ms=8_000)
+    cluster.start(1)
+    assert_replicas_have(cluster, VALUES)
+    assert cluster.has_logged(1, "reason=diverged") and not cluster.strays(1)
+
+
+@pytest.mark.parametrize("damage", ["record corrupt", "middle segment removed"])
+def test_leader_with_a_hole_keeps_its_newer_records_and_is_repaired_from_a_stale_follower(damage: str) -> None:
     cluster = with_stale_follower()
     DAMAGES[damage](cluster.machine(1).disk)
     cluster.start(1, run_ms=2_000)
@@ -70,16 +211,7 @@ def test_leader_with_a_hole_keeps_its_newer_records_and_fills_the_hole_from_a_st
     assert_replicas_have(cluster, [*VALUES, b"new"])
 
 
-def test_consumer_does_not_skip_records_that_a_stopped_replica_has() -> None:
-    cluster = with_stale_follower()
-    DAMAGES["middle segment removed"](cluster.machine(1).disk)
-    cluster.start(1, run_ms=2_000)
-    with pytest.raises(ApiError, match="offsets 4-7"):
-        cluster.values(1)
-    assert cluster.log(1).read(8, max_bytes=1 << 20).next_offset == 13
-
-
-def test_new_follower_continues_after_a_hole_and_fills_it_when_the_intact_replica_returns() -> None:
+def test_new_follower_that_copies_a_hole_is_damaged_until_the_intact_replica_returns() -> None:
     cluster = DamagedCluster(min_isr=1)
     cluster.stop([3])
     cluster.stop([2])
@@ -88,6 +220,7 @@ def test_new_follower_continues_after_a_hole_and_fills_it_when_the_intact_replic
     DAMAGES["directory removed"](cluster.machine(2).disk)
     cluster.start(1, 2, run_ms=3_000)
     cluster.wait(lambda: 2 in cluster.partition.isr)
+    assert cluster.partition.damaged == (1, 2)
     cluster.kill([2])
     cluster.start(2, 3)
     assert_replicas_have(cluster, VALUES)
@@ -138,27 +271,6 @@ def test_leader_hands_over_when_its_only_copy_of_an_uncommitted_record_is_corrup
     assert [cluster.log(node_id).log_end_offset for node_id in NODES] == [len(VALUES)] * 3
 
 
-@covers(ApiKey.READ_REPLICA)
-def test_hole_is_not_filled_with_the_records_of_a_diverged_replica() -> None:
-    """Node 2 responds with records of an earlier leader epoch, as in a response from before its truncation."""
-    cluster = DamagedCluster((2, 1), min_isr=1)
-    cluster.stop([1])
-    cluster.produce(b"diverged")
-    cluster.stop([2])
-    cluster.start(1, run_ms=2_000)
-    cluster.elect_uncleanly()
-    cluster.wait(lambda: cluster.components(1).replicas.partition(cluster.key).leader is not None)
-    cluster.log(1).roll()
-    cluster.produce(b"lost")
-    cluster.log(1).roll()
-    cluster.produce(b"new")
-    cluster.stop([1])
-    cluster.machine(1).disk.remove_externally(f"{DIRECTORY}/{12:020}.log")
-    cluster.start(1, run_ms=2_000)
-    cluster.start(2)
-    assert_replicas_have(cluster, [*VALUES, b"new"])
-
-
 def test_replica_that_release_0_5_0_left_offline_in_the_metadata_returns() -> None:
     cluster = DamagedCluster((1,), min_isr=1)
     cluster.take_offline(1)
@@ -182,22 +294,16 @@ def test_restored_log_with_later_leader_epochs_than_its_partition_is_served(repl
     assert not any("log-truncated partition=t-0" in line for line in cluster.lines)
 
 
-@pytest.mark.parametrize("replicas", [(1,), NODES])
-@pytest.mark.parametrize("missing", [(), (2, 3)], ids=["no gap", "gap before the restored segment"])
-def test_restored_segment_does_not_hide_the_records_of_a_merged_one(replicas: tuple[int, ...], missing: tuple[int, ...]) -> None:
+def test_restored_segment_that_hides_the_records_of_a_merged_one_is_repaired() -> None:
     """Compaction has merged three segments into the first one, and an operator puts the second one back."""
-    cluster = DamagedCluster(replicas, min_isr=1)
-    for node_id in replicas:
-        cluster.log(node_id).roll()
+    cluster = DamagedCluster()
+    cluster.log(1).roll()
     cluster.produce(b"new")
     cluster.stop(NODES)
-    for node_id in replicas:
-        disk = cluster.machine(node_id).disk
-        data = b"".join(disk.read_file(segment(index)) for index in range(3))
-        kept = [data[start : start + header.size_bytes] for start, header in batches(data) if header.base_offset not in missing]
-        disk.replace_file(segment(0), b"".join(kept))
-        disk.remove_externally(segment(2))
+    disk = cluster.machine(1).disk
+    disk.replace_file(segment(0), b"".join(disk.read_file(segment(index)) for index in range(3)))
+    disk.remove_externally(segment(2))
     for _ in range(2):
         cluster.start(*NODES, run_ms=3_000)
-        assert_replicas_have(cluster, [*(value for offset, value in enumerate(VALUES) if offset not in missing), b"new"])
+        assert_replicas_have(cluster, [*VALUES, b"new"])
         cluster.stop(NODES)

@@ -14,13 +14,14 @@ LIKE_KAFKA = {"like.kafka": "true", "broker.session.timeout.ms": "3000", "broker
 SHORT_LOGS = ["directory removed", "last batch removed"]
 
 
-def assert_recovers(cluster: DamagedCluster, values: list[bytes] = VALUES) -> None:
-    """Asserts that all replicas end up with the records. Some damage of node 1 is found only by a read."""
+def assert_recovers(cluster: DamagedCluster, values: list[bytes] = VALUES, *, damage: str = "") -> None:
+    """Asserts that all replicas end up with the records, unless node 1 starts later. Some damage of node 1 is found only by a read."""
     cluster.wait_until_healthy()
     cluster.read_and_report(1)
     cluster.wait_until_healthy()
     for node_id in cluster.partition.replicas:
-        assert cluster.values(node_id) == values
+        starts_later = node_id == 1 and damage == "first segment removed"
+        assert cluster.values(node_id) == (values[4:] if starts_later else values)
 
 
 @pytest.mark.parametrize("damage", DAMAGES)
@@ -30,7 +31,7 @@ def test_damaged_replica_returns_first_after_all_nodes_were_killed(damage: str) 
     DAMAGES[damage](cluster.machine(1).disk)
     cluster.start(1, 3, run_ms=4_000)
     cluster.start(2)
-    assert_recovers(cluster)
+    assert_recovers(cluster, damage=damage)
 
 
 @pytest.mark.parametrize("damage", DAMAGES)
@@ -42,7 +43,7 @@ def test_last_leader_is_damaged_after_a_graceful_shutdown(damage: str) -> None:
     DAMAGES[damage](cluster.machine(1).disk)
     cluster.start(1, run_ms=2_000)
     cluster.start(2)
-    assert_recovers(cluster)
+    assert_recovers(cluster, damage=damage)
 
 
 @pytest.mark.parametrize("damage", [name for name in DAMAGES if name != "disk emptied"])
@@ -52,7 +53,7 @@ def test_leader_is_damaged_while_it_runs_and_restarts_at_once(damage: str) -> No
     cluster.kill([1, 2])
     cluster.start(1, run_ms=3_000)
     cluster.start(2)
-    assert_recovers(cluster)
+    assert_recovers(cluster, damage=damage)
 
 
 @pytest.mark.parametrize("damage", [*SHORT_LOGS, "disk emptied"])
@@ -66,7 +67,7 @@ def test_damaged_replica_returns_last_when_a_kill_counts_as_unclean(damage: str)
     cluster.start(2)
     cluster.wait(lambda: cluster.components(2).services.metadata.has_assumed_roles)
     cluster.start(1)
-    assert_recovers(cluster)
+    assert_recovers(cluster, damage=damage)
 
 
 @pytest.mark.parametrize("damage", [*SHORT_LOGS, "first segment removed"])
@@ -83,7 +84,7 @@ def test_damaged_node_restarts_again_before_the_controller_knows(damage: str, is
     (cluster.stop if is_graceful else cluster.kill)([1])
     cluster.start(1, run_ms=3_000)
     cluster.start(2)
-    assert_recovers(cluster)
+    assert_recovers(cluster, damage=damage)
 
 
 @pytest.mark.parametrize("damage", [None, *SHORT_LOGS])
@@ -123,13 +124,13 @@ def test_segment_is_missing_from_a_log_that_may_have_gaps() -> None:
 
 @pytest.mark.parametrize("node_id", [1, 2], ids=["leader", "follower"])
 @pytest.mark.parametrize("damage", ["first segment zeroed", "last batch removed"])
-def test_running_replica_fills_its_hole_without_a_restart_or_an_election(node_id: int, damage: str) -> None:
+def test_running_replica_leaves_the_isr_and_fetches_again_without_a_restart(node_id: int, damage: str) -> None:
     cluster = DamagedCluster()
-    before = cluster.partition
     DAMAGES[damage](cluster.machine(node_id).disk)
     assert not cluster.read_and_report(node_id)
+    cluster.wait_until_healthy()
     assert cluster.values(node_id) == VALUES
-    assert cluster.partition == before
+    assert cluster.partition.leader != node_id and not cluster.strays(node_id)
     assert cluster.has_logged(node_id, "log-damaged") and cluster.has_logged(node_id, "log-repaired")
     cluster.produce(b"new")
 
@@ -217,9 +218,11 @@ def test_only_replica_comes_back_with_what_it_has_and_says_so(damage: str, kept:
     cluster = DamagedCluster((1,), min_isr=1)
     (cluster.stop if is_graceful else cluster.kill)([1])
     DAMAGES[damage](cluster.machine(1).disk)
-    cluster.start(1)
+    cluster.start(1, run_ms=2_000)
+    cluster.read_and_report(1)
+    cluster.elect_uncleanly()
     assert_recovers(cluster, kept)
-    assert any(cluster.has_logged(1, event) for event in ("log-incomplete", "records-lost", "log-ignored"))
+    assert any(cluster.has_logged(1, event) for event in ("log-incomplete", "records-lost", "log-ignored", "instead of 0"))
     cluster.produce(b"new")
     for end in (cluster.kill, cluster.stop):
         end([1])

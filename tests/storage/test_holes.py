@@ -1,4 +1,4 @@
-"""A damaged log keeps every intact batch, and the outcome of every transaction."""
+"""A damaged log keeps every intact batch, and its transaction index."""
 
 from __future__ import annotations
 
@@ -8,16 +8,14 @@ import struct
 import attrs
 import pytest
 
-from raftkafka.base.disk import Persist
 from raftkafka.base.errors import ApiError
 from raftkafka.base.scheduler import run_to_completion
 from raftkafka.config.topic import LogConfig
 from raftkafka.simulation.faults.file_damage import damage_file
 from raftkafka.simulation.read_committed import committed_records
 from raftkafka.storage.bounds_file import BOUNDS_FILE
-from raftkafka.storage.damage.holes import Availability
-from raftkafka.storage.damage.patch import Patch
-from raftkafka.storage.record_batch import HEADER_SIZE, ControlType, batches, crc_matches
+from raftkafka.storage.damage.lost_end import accept_end
+from raftkafka.storage.record_batch import HEADER_SIZE, ControlType, batches
 from raftkafka.storage.removal import Reason
 from tests.storage.compact_world import CompactWorld
 from tests.storage.log_world import DIRECTORY, KEY, SMALL, LogWorld, replicated
@@ -66,20 +64,6 @@ def read_committed(world: LogWorld) -> list[bytes | None]:
     return [value for value in values if value != b"unrelated"]
 
 
-def patch_from(source: LogWorld, world: LogWorld) -> None:
-    """Fills the first hole of `world`, as the broker does."""
-    assert world.log.damage is not None
-    hole = world.log.damage.holes[0]
-    patch = Patch(world.log, hole, hole.start_offset)
-    while patch.end_offset < hole.end_offset and patch.add(source.log.read(patch.end_offset, max_bytes=1 << 20).records[0]):
-        pass
-    copy = world.manager.begin_patch(patch)
-    run_to_completion(copy.writing())
-    world.disk.persist(Persist(0, syncs=(copy.path,)))
-    copy.swap_in()
-    run_to_completion(world.manager.examining(world.log))
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize("how", STOPS)
 def test_every_batch_that_damage_leaves_intact_is_served(how: str) -> None:
@@ -114,7 +98,7 @@ def test_every_batch_that_damage_leaves_intact_is_served(how: str) -> None:
 @pytest.mark.parametrize("damage", ["flip", "remove"])
 def test_hole_ends_when_the_file_is_restored(how: str, damage: str) -> None:
     world = filled()
-    path = world.log.segments[0].log_path
+    path = world.log.segments[1].log_path
     original = world.disk.read_file(path)
     stop(world, how)
     world.disk.flip_bit(path, 70) if damage == "flip" else world.disk.remove_externally(path)
@@ -125,7 +109,9 @@ def test_hole_ends_when_the_file_is_restored(how: str, damage: str) -> None:
     stop(world, how)
     world.disk.replace_file(path, original)
     world.restart()
-    assert world.log.damage is None and world.values() == VALUES
+    assert not world.log.damage.holes and world.values() == VALUES
+    assert not world.disk.exists(f"{DIRECTORY}/accepted-loss")
+    world.log.damage.confirm()
     stop(world, how)
     world.observed.clear()
     world.restart()
@@ -133,15 +119,16 @@ def test_hole_ends_when_the_file_is_restored(how: str, damage: str) -> None:
 
 
 @pytest.mark.parametrize("state", [3, 4], ids=["needs scan", "corrupt"])
-def test_mark_of_release_0_5_0_does_not_outlive_the_damage(state: int) -> None:
+@pytest.mark.parametrize(("format_name", "word_count"), [(b"bounds\x00\x01", 8), (b"bounds\x00\x02", 10)], ids=["0.5.0", "0.6.0"])
+def test_mark_of_an_earlier_release_does_not_outlive_the_damage(state: int, format_name: bytes, word_count: int) -> None:
     world = filled()
     stop(world, "stopped")
-    header, row = struct.iter_unpack("=10Q", world.disk.read_file(f"data/{BOUNDS_FILE}"))
-    old_format = int.from_bytes(b"bounds\x00\x01")
-    world.disk.replace_file(f"data/{BOUNDS_FILE}", struct.pack("=16Q", old_format, *header[1:8], *row[:3], state, *row[4:8]))
+    header, row = struct.iter_unpack("=11Q", world.disk.read_file(f"data/{BOUNDS_FILE}"))
+    words = (int.from_bytes(format_name), *header[1:word_count], *row[:3], state, *row[4:word_count])
+    world.disk.replace_file(f"data/{BOUNDS_FILE}", struct.pack(f"={len(words)}Q", *words))
     world.restart()
     assert "log-rescanned" in [event.kind for event in world.observed]
-    assert (world.log.offline_reason, world.log.damage, world.values()) == (None, None, VALUES)
+    assert (world.log.offline_reason, world.log.damage.holes, world.values()) == (None, (), VALUES)
 
 
 @pytest.mark.parametrize("is_committed", [False, True])
@@ -166,19 +153,64 @@ def test_log_that_ends_later_than_recorded_is_served() -> None:
     assert not world.manager.lost
 
 
-def test_missing_start_stays_a_hole_so_that_no_follower_deletes_it() -> None:
+@pytest.mark.parametrize("how", STOPS)
+def test_log_without_its_oldest_segment_starts_later_but_has_deleted_nothing(how: str) -> None:
     world = filled()
     first = world.log.segments[0]
-    stop(world, "killed")
+    stop(world, how)
     world.disk.remove_externally(first.log_path)
+    for _ in range(2):
+        world.restart()
+        assert (world.log.log_start_offset, world.log.deleted_end_offset) == (first.next_offset, 0)
+        assert not world.log.damage.holes and not world.manager.lost
+        stop(world, how)
+
+
+def after_retention(world: LogWorld) -> dict[str, bytes]:
+    """Deletes the two oldest segments, and returns a backup of them."""
+    backup = {segment.log_path: world.disk.read_file(segment.log_path) for segment in list(world.log.segments)[:2]}
+    world.flush()
+    world.log.advance_log_start(world.log.segments[2].base_offset)
+    for now_ms in (1, 2):
+        world.manager.tick(now_ms, 1_000)
+        world.process_pending()
+    assert not any(map(world.disk.exists, backup))
+    return backup
+
+
+@pytest.mark.parametrize("how", STOPS)
+def test_segments_that_come_back_after_their_deletion_are_served(how: str) -> None:
+    world = filled()
+    backup = after_retention(world)
+    stop(world, how)
+    for path, data in backup.items():
+        world.disk.replace_file(path, data)
+    for _ in range(2):
+        world.restart()
+        assert world.values() == VALUES
+        stop(world, how)
+
+
+def test_segments_that_come_back_after_a_power_failure_are_set_aside() -> None:
+    world = filled()
+    backup = after_retention(world)
+    for path, data in backup.items():
+        world.disk.replace_file(path, data)
+    world.reboot()
+    assert world.values() == VALUES[world.log.log_start_offset :] != VALUES
+    assert [world.disk.read_file(path.replace("events-0", "events-0.1-stray")) for path in backup] == list(backup.values())
+
+
+@pytest.mark.parametrize("how", STOPS)
+def test_deleted_records_stay_deleted_if_their_segments_were_still_there(how: str) -> None:
+    world = filled()
+    start_offset = world.log.segments[2].base_offset
+    world.log.advance_log_start(start_offset)
+    world.flush()
+    stop(world, how)
     world.restart()
-    with pytest.raises(ApiError):
-        world.log.earliest_offset()
-    world.give_up_holes()
-    assert (world.log.log_start_offset, world.log.earliest_offset()) == (0, first.next_offset)
-    assert not world.manager.lost
-    world.log.advance_log_start(first.next_offset)
-    assert world.log.damage is None
+    assert world.values() == VALUES[start_offset:]
+    assert not any("stray" in name for name in world.disk.list_dir("data"))
 
 
 def test_search_does_not_mistake_the_value_of_a_corrupt_record_for_a_batch() -> None:
@@ -191,17 +223,6 @@ def test_search_does_not_mistake_the_value_of_a_corrupt_record_for_a_batch() -> 
     world.restart()
     world.give_up_holes()
     assert world.values() == [b"first", b"last"]
-
-
-def test_consumer_gets_the_corrupt_batch_while_a_stopped_replica_may_have_it() -> None:
-    world = filled(ONE_SEGMENT)
-    path, position = place_of(world, 5)
-    world.disk.flip_bit(path, position + HEADER_SIZE + 1)
-    world.restart()
-    world.log.damage.availability = Availability.ON_STOPPED_REPLICA
-    (data,) = world.log.read(5, max_bytes=1 << 20).records
-    ((_, header),) = batches(data)
-    assert header.record_count == 1 and not crc_matches(data, header)
 
 
 def test_retry_of_a_batch_in_a_hole_is_not_acknowledged() -> None:
@@ -217,31 +238,53 @@ def test_retry_of_a_batch_in_a_hole_is_not_acknowledged() -> None:
 
 
 @pytest.mark.parametrize("how", STOPS)
-@pytest.mark.parametrize("outcome", [ControlType.ABORT, ControlType.COMMIT])
 @pytest.mark.parametrize("is_last", [False, True], ids=["in the middle", "at the end"])
-def test_transaction_keeps_its_outcome_when_its_marker_is_corrupt(how: str, outcome: ControlType, is_last: bool) -> None:
-    """The flipped bit is the marker's type. The producer's next transaction has the other outcome."""
+def test_aborted_transaction_stays_aborted_when_its_marker_is_corrupt(how: str, is_last: bool) -> None:
+    """The flipped bit is the marker's type. The producer's next transaction commits."""
     world = LogWorld(ONE_SEGMENT)
-    path, position = place_of(world, write_transaction(world, b"first", outcome, sequence=0))
+    path, position = place_of(world, write_transaction(world, b"first", ControlType.ABORT, sequence=0))
     if not is_last:
         world.append(b"unrelated")
     stop(world, how)
     world.disk.flip_bit(path, position + HEADER_SIZE + 8)
     world.restart()
     world.log.found_damage("a read has failed")
-    world.give_up_holes()
-    write_transaction(world, b"second", ControlType(1 - outcome), sequence=1)
-    committed = [b"first" if outcome is ControlType.COMMIT else b"second"]
-    assert read_committed(world) == committed
+    run_to_completion(world.manager.examining(world.log))
+    write_transaction(world, b"second", ControlType.COMMIT, sequence=1)
 
     follower = LogWorld(ONE_SEGMENT)
-    while follower.log.log_end_offset < world.log.log_end_offset:
-        follower.log.append_as_follower(world.log.read(follower.log.log_end_offset, max_bytes=1 << 20, is_for_follower=True).records[0])
-    assert follower.give_up_holes() == [(2, 3)]
+    follower.log.append_as_follower(world.log.read(0, max_bytes=1 << 20).records[0])
+    follower.log.append_hole(world.log.read_empty(2, end_offset=3).records[0])
+    follower.log.append_as_follower(world.log.read(3, max_bytes=1 << 20).records[0])
     for replica in (world, follower):
-        replica.restart()
-        replica.give_up_holes()
-        assert read_committed(replica) == committed
+        for _ in range(2):
+            assert replica.give_up_holes() == [(2, 3)]
+            assert read_committed(replica) == [b"second"]
+            replica.restart()
+
+
+@pytest.mark.parametrize("how", STOPS)
+def test_transaction_index_keeps_the_entry_of_a_corrupt_batch(how: str) -> None:
+    world = LogWorld(ONE_SEGMENT)
+    write_transaction(world, b"aborted", ControlType.ABORT, sequence=0)
+    entries = world.log.aborted_transactions(0, 1)
+    stop(world, how)
+    world.disk.flip_bit(world.log.segments[0].log_path, HEADER_SIZE + 8)
+    for _ in range(2):
+        world.restart()
+        world.log.found_damage("a read has failed")
+        run_to_completion(world.manager.examining(world.log))
+        assert world.log.damage.is_damaged
+        assert world.log.aborted_transactions(0, 1) == entries != []
+
+
+def test_corrupt_batch_of_an_open_transaction_holds_the_last_stable_offset_back() -> None:
+    world = LogWorld(ONE_SEGMENT)
+    write_transaction(world, b"undecided", None, sequence=0)
+    stop(world, "killed")
+    world.disk.flip_bit(world.log.segments[0].log_path, HEADER_SIZE + 8)
+    world.restart()
+    assert world.log.last_stable_offset(world.log.log_end_offset) == 0
 
 
 @pytest.mark.parametrize("is_marker_truncated", [False, True])
@@ -254,90 +297,40 @@ def test_transaction_that_was_open_stays_open_when_the_log_loses_its_end(is_mark
     stop(world, "killed")
     world.disk.shorten_externally(path, position)
     world.restart()
-    world.log.accept_end(leader_epoch=0)
+    accept_end(world.log, leader_epoch=0)
     assert world.log.producers.open_transactions() == [(7, 0)]
 
 
 @pytest.mark.parametrize("restarts", [1, 2])
 @pytest.mark.parametrize("how", STOPS)
-@pytest.mark.parametrize(("outcome", "keeps_index"), [(ControlType.COMMIT, True), (ControlType.ABORT, True), (ControlType.ABORT, False)])
-def test_leader_writes_the_marker_again_that_its_log_lost_at_the_end(
-    outcome: ControlType, keeps_index: bool, how: str, restarts: int
-) -> None:
+def test_leader_writes_the_abort_marker_again_that_its_log_lost_at_the_end(how: str, restarts: int) -> None:
     world = LogWorld(ONE_SEGMENT)
-    path, position = place_of(world, write_transaction(world, b"first", outcome, sequence=0))
+    path, position = place_of(world, write_transaction(world, b"first", ControlType.ABORT, sequence=0))
     stop(world, how)
     world.disk.shorten_externally(path, position + 40)
-    if not keeps_index:
-        world.disk.delete(path.replace(".log", ".txnindex"))
     for _ in range(restarts):
         world.restart()
-    world.log.accept_end(leader_epoch=0)
-    write_transaction(world, b"second", ControlType(1 - outcome), sequence=1)
-    assert read_committed(world) == [b"first" if outcome is ControlType.COMMIT else b"second"]
-
-
-@pytest.mark.parametrize("outcome", [ControlType.ABORT, ControlType.COMMIT])
-@pytest.mark.parametrize("suffixes", [(".log",), (".log", ".txnindex", ".index", ".timeindex", ".snapshot")], ids=["log", "all files"])
-def test_transaction_keeps_its_outcome_when_the_segment_of_its_marker_is_removed(outcome: ControlType, suffixes: tuple[str, ...]) -> None:
-    world = LogWorld(ONE_SEGMENT)
-    write_transaction(world, b"first", None, sequence=0)
-    world.log.roll()
-    world.end_transaction(outcome, producer_id=7)
-    world.log.roll()
-    write_transaction(world, b"second", ControlType(1 - outcome), sequence=1)
-    stop(world, "stopped")
-    for suffix in suffixes:
-        world.disk.remove_externally(f"{DIRECTORY}/{2:020}{suffix}")
-    for _ in range(2):
-        world.restart()
-        assert world.give_up_holes() == [(2, 3)]
-        assert read_committed(world) == [b"first" if outcome is ControlType.COMMIT else b"second"]
-        stop(world, "stopped")
+    accept_end(world.log, leader_epoch=0)
+    write_transaction(world, b"second", ControlType.COMMIT, sequence=1)
+    assert read_committed(world) == [b"second"]
 
 
 @pytest.mark.parametrize("how", STOPS)
 @pytest.mark.parametrize("outcome", [ControlType.ABORT, ControlType.COMMIT])
-@pytest.mark.parametrize("has_successor", [False, True], ids=["last transaction", "followed by another"])
-def test_transaction_keeps_its_outcome_when_its_marker_and_all_snapshots_are_removed(
-    how: str, outcome: ControlType, has_successor: bool
-) -> None:
+def test_transaction_keeps_its_outcome_when_the_segment_of_its_marker_is_removed(how: str, outcome: ControlType) -> None:
     world = LogWorld(ONE_SEGMENT)
     write_transaction(world, b"first", None, sequence=0)
     world.log.roll()
     world.end_transaction(outcome, producer_id=7)
     world.log.roll()
-    world.append(b"unrelated")
-    if has_successor:
-        write_transaction(world, b"second", ControlType(1 - outcome), sequence=1)
-    expected = read_committed(world)
+    write_transaction(world, b"second", ControlType(1 - outcome), sequence=1)
     stop(world, how)
-    for path in world.disk.files_in(DIRECTORY):
-        if path.endswith(".snapshot") or f"{2:020}" in path:
-            world.disk.remove_externally(path)
+    world.disk.remove_externally(f"{DIRECTORY}/{2:020}.log")
     for _ in range(2):
         world.restart()
-        world.log.found_damage("a read has failed")
         assert world.give_up_holes() == [(2, 3)]
-        assert world.log.producers.open_transactions() == []
-        assert read_committed(world) == expected
+        assert read_committed(world) == [b"first" if outcome is ControlType.COMMIT else b"second"]
         stop(world, how)
-
-
-def test_transaction_that_spans_a_missing_segment_stays_committed_although_an_index_is_lost() -> None:
-    world = LogWorld(ONE_SEGMENT)
-    write_transaction(world, b"first", None, sequence=0)
-    world.log.roll()
-    world.append(b"unrelated")
-    world.log.roll()
-    world.end_transaction(ControlType.COMMIT, producer_id=7)
-    write_transaction(world, b"second", ControlType.ABORT, sequence=1)
-    stop(world, "stopped")
-    for path in (f"{DIRECTORY}/{2:020}.log", f"data/{BOUNDS_FILE}"):
-        world.disk.remove_externally(path)
-    world.restart()
-    world.give_up_holes()
-    assert read_committed(world) == [b"first"]
 
 
 @pytest.mark.parametrize("damage", ["remove", "flip"])
@@ -362,47 +355,6 @@ def test_shortened_time_index_does_not_let_retention_delete_records_early() -> N
     assert world.log.retention(first.max_timestamp, world.log.log_end_offset) == 0
 
 
-@pytest.mark.parametrize("damage", ["flip", "remove", "shorten"])
-def test_patch_restores_the_bytes_of_the_segment(damage: str) -> None:
-    world, source = filled(), filled()
-    path = world.log.segments[1].log_path
-    stop(world, "killed")
-    {"flip": lambda: world.disk.flip_bit(path, 70), "remove": lambda: world.disk.remove_externally(path)}.get(
-        damage, lambda: world.disk.shorten_externally(path, 100)
-    )()
-    world.restart()
-    patch_from(source, world)
-    assert world.log.damage is None and world.values() == VALUES
-    assert world.disk.read_file(path) == source.disk.read_file(path)
-    assert world.log.epochs.entries == source.log.epochs.entries
-
-
-def test_patch_reveals_an_open_transaction_although_another_hole_remains() -> None:
-    source, world = LogWorld(ONE_SEGMENT), LogWorld(ONE_SEGMENT)
-    for each in (source, world):
-        write_transaction(each, b"undecided", None, sequence=0)
-        for value in VALUES[:3]:
-            each.append(value)
-    places = [place_of(world, offset) for offset in (0, 3)]
-    stop(world, "killed")
-    for path, position in places:
-        world.disk.flip_bit(path, position + HEADER_SIZE + 3)
-    world.restart()
-    patch_from(source, world)
-    assert world.log.damage is not None
-    assert world.log.last_stable_offset(world.log.log_end_offset) == 0
-
-
-def test_patch_rejects_the_batch_of_a_diverged_log() -> None:
-    world = filled(ONE_SEGMENT)
-    path, position = place_of(world, 15)
-    world.disk.flip_bit(path, position + HEADER_SIZE)
-    world.restart()
-    (hole,) = world.log.damage.holes
-    assert not Patch(world.log, hole, 15).add(replicated(15, 0, b"diverged"))
-    assert Patch(world.log, hole, 15).add(replicated(15, 1, b"value-15"))
-
-
 @pytest.mark.parametrize("offset", [4, 5, 6, 9])
 def test_truncation_at_a_hole_leaves_a_log_that_continues(offset: int) -> None:
     world = filled(ONE_SEGMENT)
@@ -418,7 +370,7 @@ def test_truncation_at_a_hole_leaves_a_log_that_continues(offset: int) -> None:
     assert world.values() == [*(value for value in VALUES[:end_offset] if value != VALUES[5]), b"next"]
 
 
-def test_compaction_waits_until_a_hole_is_lost_and_then_continues() -> None:
+def test_compaction_waits_until_the_loss_of_a_hole_is_accepted() -> None:
     world = CompactWorld()
     for value in VALUES:
         world.append((b"key", value))
@@ -427,9 +379,9 @@ def test_compaction_waits_until_a_hole_is_lost_and_then_continues() -> None:
     world.restart()
     world.clean()
     assert world.log.size_bytes == size_bytes
-    world.log.damage.availability = Availability.LOST
+    world.log.damage.accept_loss()
     world.clean()
-    assert world.log.size_bytes < size_bytes and world.log.damage is None
+    assert world.log.size_bytes < size_bytes and not world.log.damage.holes
 
 
 def test_directory_of_an_earlier_topic_is_not_adopted() -> None:

@@ -76,7 +76,7 @@ def test_only_an_empty_log_may_vanish_in_a_power_failure_after_a_clean_shutdown(
 
 
 @pytest.mark.parametrize("was_restarted", [True, False])
-def test_late_start_after_a_power_failure_is_a_hole_unless_the_broker_restarted_the_log(was_restarted: bool) -> None:
+def test_late_start_after_a_power_failure_is_no_damage(was_restarted: bool) -> None:
     """The power failure has kept the checkpoint of the recovery point, but not that of the log start offset."""
     world = LogWorld()
     if was_restarted:
@@ -91,7 +91,8 @@ def test_late_start_after_a_power_failure_is_a_hole_unless_the_broker_restarted_
     manager = LogManager(disk=world.disk, log_dirs=["data"])
     manager.load(0)
     (log,) = manager
-    assert (log.damage is None) == was_restarted
+    assert log.log_start_offset > log.deleted_end_offset == 0
+    assert not log.damage.holes
 
 
 def test_batch_from_before_the_restart_is_verified_when_it_is_read() -> None:
@@ -102,7 +103,7 @@ def test_batch_from_before_the_restart_is_verified_when_it_is_read() -> None:
     assert world.log.offline_reason is None
     with pytest.raises(ApiError, match="wrong checksum"):
         world.values()
-    assert list(world.manager.damaged) == [KEY]
+    assert list(world.manager.damage_changes) == [KEY]
     assert world.give_up_holes() == [(0, 1)]
 
 
@@ -112,5 +113,5 @@ def test_corrupt_segment_that_the_cleaner_finds_is_reported() -> None:
         world.append((b"key", b"value-%d" % number))
     world.disk.flip_bit(world.log.segments[0].log_path, HEADER_SIZE + 8)
     world.clean()
-    assert list(world.manager.damaged) == [world.log.key]
+    assert list(world.manager.damage_changes) == [world.log.key]
     assert "log-damaged" in [event.kind for event in world.observed]

@@ -71,7 +71,7 @@ def test_torn_tail_is_truncated_and_reported() -> None:
     file.append([world.log.read(39, max_bytes=1).records[0][:50], bytes(100)])
     world.reboot()
     assert world.values() == expected(40)
-    assert [event.kind for event in world.observed] == ["log-tail-truncated"]
+    assert [event.kind for event in world.observed] == ["log-tail-truncated", "records-set-aside"]
     assert world.disk.open(path).size_bytes == world.log.segments[-1].size_bytes
 
 
@@ -87,10 +87,12 @@ def test_corruption_above_the_recovery_point_is_truncated() -> None:
     world = filled()
     segment = world.log.segments[-1]
     world.disk.flip_bit(segment.log_path, 70)
+    torn = world.disk.read_file(segment.log_path)
     world.reboot()
     assert world.log.offline_reason is None
     assert world.values() == expected(segment.base_offset)
-    assert [event.kind for event in world.observed] == ["log-tail-truncated"]
+    assert [event.kind for event in world.observed] == ["log-tail-truncated", "records-set-aside"]
+    assert world.disk.read_file(segment.log_path.replace("events-0", "events-0.1-stray")) == torn
     assert world.append(b"again", epoch=3).base_offset == segment.base_offset
 
 
@@ -123,7 +125,7 @@ def test_last_batch_with_a_corrupt_base_offset_is_truncated() -> None:
     world.restart()
     assert world.log.log_end_offset == 9
     assert world.values() == expected(9)
-    assert [event.kind for event in world.observed] == ["log-rescanned", "log-tail-truncated", "log-incomplete"]
+    assert [event.kind for event in world.observed] == ["log-rescanned", "log-tail-truncated", "records-set-aside", "log-incomplete"]
 
 
 def test_gaps_from_the_leaders_compaction_survive_a_crash() -> None:

@@ -24,12 +24,15 @@ class DamageWatch:
         keys, logs.damage_changes = logs.damage_changes, {}
         for key in keys:
             log = logs.get(key)
-            if log is not None and log.damage.needs_examination and log not in self._examined:
+            if log is None:
+                continue
+            if log.damage.needs_examination and log not in self._examined:
                 self._examined.add(log)
                 components.scheduler.add(self._examining(log))
             components.replicas.damage_changed(key, now_ms)
-        if components.lifecycle is not None:
-            components.lifecycle.heartbeat_now(now_ms)
+            has_news = log.damage.is_damaged or not log.damage.needs_examination
+            if has_news and components.lifecycle is not None:
+                components.lifecycle.heartbeat_now(now_ms)
         return True
 
     def _examining(self, log: PartitionLog) -> Iterator[int]:

@@ -261,7 +261,8 @@ class World:
         """Gives a node an existing log. Each item is (leader epoch, one letter per record), and each record is its own batch."""
         log = self.nodes[node_id].logs.create(key, TOPIC, LogConfig(), START_MS)
         if start_offset:
-            log.truncate_fully_and_start_at(start_offset, Reason.DIVERGENCE)
+            log.truncate_fully_and_start_at(start_offset, Reason.RETENTION)
+            log.advance_log_start(start_offset)
         for epoch, letters in epochs:
             for letter in letters:
                 records = batch(letter)

@@ -1,0 +1,83 @@
+"""The controller marks damaged replicas, and keeps them out of an ISR that has an intact member."""
+
+from __future__ import annotations
+
+from raftkafka.base.ids import NodeId
+from raftkafka.metadata.control_messages import LogReport
+from raftkafka.metadata.damage_marks import Mark, mark_record
+from raftkafka.metadata.image import MetadataImage, records_of
+from raftkafka.metadata.records import RemoveTopicRecord
+from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest
+from tests.controller.world import World
+
+
+def report(world: World, node_id: int, *, is_damaged: bool = True) -> None:
+    leader_epoch = world.partition("t").leader_epoch
+    log = LogReport(topic_id=world.key("t").topic_id, partition=0, leader_epoch=leader_epoch, is_damaged=is_damaged)
+    world.heartbeat(node_id, logs=(log,))
+
+
+def with_topic(*replicas: int) -> World:
+    world = World(min_insync_replicas=2).join(1, 2, 3)
+    world.create("t", [replicas])
+    return world
+
+
+def test_damaged_leader_leaves_the_isr_and_does_not_enter_the_elr() -> None:
+    world = with_topic(1, 2)
+    report(world, 1)
+    partition = world.partition("t")
+    assert (partition.leader, partition.isr, partition.elr) == (2, (2,), ())
+
+
+def test_damaged_replica_leaves_the_elr_when_it_returns() -> None:
+    world = with_topic(1, 2)
+    world.kill(2)
+    assert world.partition("t").elr == (2,)
+    report(world, 2)
+    assert world.partition("t").elr == ()
+
+
+def test_last_member_of_the_isr_leads_although_it_is_damaged() -> None:
+    world = with_topic(1, 2)
+    report(world, 1)
+    report(world, 2)
+    assert (world.partition("t").leader, world.partition("t").damaged) == (2, (1, 2))
+
+
+def test_only_a_change_of_a_mark_bumps_the_leader_epoch() -> None:
+    world = with_topic(1, 2, 3)
+    epochs = []
+    for is_damaged in (True, True, False, False):
+        report(world, 3, is_damaged=is_damaged)
+        epochs.append(world.partition("t").leader_epoch)
+    assert epochs == [1, 1, 2, 2]
+
+
+def test_report_of_an_offline_log_keeps_its_mark() -> None:
+    world = with_topic(1, 2)
+    report(world, 2)
+    world.heartbeat(2, logs=(LogReport(topic_id=world.key("t").topic_id, partition=0),))
+    assert world.partition("t").damaged == (2,)
+
+
+def test_unclean_election_accepts_only_the_loss_of_a_damaged_leader() -> None:
+    world = with_topic(1, 2)
+    request = ElectLeadersRequest(election_type=1, topic_partitions=None, timeout_ms=0)
+    report(world, 1)
+    world.call(request)
+    assert world.partition("t").marks == ((1, Mark.DAMAGED),)
+    report(world, 2)
+    world.call(request)
+    report(world, 2)
+    assert world.partition("t").marks == ((1, Mark.DAMAGED), (2, Mark.LOSS_ACCEPTED))
+
+
+def test_snapshot_keeps_the_marks_and_ignores_those_of_a_deleted_topic() -> None:
+    world = with_topic(1, 2)
+    report(world, 2)
+    key, image = world.key("t"), world.image
+    restored, _ = MetadataImage(cluster_id=image.cluster_id).apply(list(records_of(image)), image.offset, image.epoch)
+    assert restored.topics == image.topics
+    deleted, _ = image.apply([RemoveTopicRecord(topic_id=key.topic_id), mark_record(key, NodeId(2), Mark.DAMAGED)], 0, 0)
+    assert not deleted.topics.by_id

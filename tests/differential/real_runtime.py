@@ -22,8 +22,10 @@ CONFIGS = {
     "broker.session.timeout.ms": 3_000,
     "log.index.size.max.bytes": 4_096,  # Apache Kafka allocates its indexes in full, and a backup reads them.
 }
-_KAFKA_CONFIGS = {"controlled.shutdown.enable": "false"}
-"""Without a quorum, a controlled shutdown of Apache Kafka waits for five minutes. With this config, it still closes its logs cleanly."""
+_KAFKA_CONFIGS = {
+    "controlled.shutdown.enable": "false",  # Without a quorum, it waits for five minutes. Apache Kafka still closes its logs cleanly.
+    "log.initial.task.delay.ms": "0",  # Retention would otherwise begin after 30 s.
+}
 _JVM_FLAGS = ("-Xms256m", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto")
 _LENGTH_BYTES = 4
 
@@ -77,7 +79,7 @@ class RealFiles:
 
 
 class RealRuntime:
-    """The `Runtime` of a temporary cluster. It cannot cut the power."""
+    """The `Runtime` of a temporary cluster. It cannot cut the power, or fill a disk."""
 
     patience_ms = PATIENCE_MS
 
@@ -113,6 +115,9 @@ class RealRuntime:
 
     def sleep(self, duration_ms: int) -> None:
         time.sleep(duration_ms / 1_000)
+
+    def limit_space(self, node_id: int, free_bytes: int | None) -> None:
+        assert free_bytes is None
 
     def exchange(self, node_id: int, frame: bytes, *, timeout_ms: int) -> bytes | None:
         if not self.is_running(node_id):  # Another program may have its port by now.

@@ -1,7 +1,7 @@
 """After the same damage to the same files, raftkafka never serves fewer records than Apache Kafka, unless a listed difference says why.
 
-The cases are those of the search `disks`, without the power failures. Each takes minutes, so only `make test-disks` runs them. It sets
-DISK_CASES to the number of cases, and DISK_SEED to the first seed.
+The cases are those of the search `disks`, without those that `is_comparable` rejects. Each takes minutes, so only `make test-disks` runs
+them. It sets DISK_CASES to the number of cases, and DISK_SEED to the first seed.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from pathlib import Path
 import attrs
 import pytest
 
-from raftkafka.simulation.disk_cases.cases import Case
+from raftkafka.simulation.disk_cases.cases import Action, Case
 from raftkafka.simulation.disk_cases.draw import draw_case
 from raftkafka.simulation.disk_cases.run import CaseRun
 from raftkafka.simulation.world import Violation
@@ -28,9 +28,14 @@ CONSUMER_PATIENCE_MS = 5_000
 MAX_NODES = 3
 
 
+def is_comparable(case: Case) -> bool:
+    """Real processes cannot lose power or fill a disk. A recovery among the steps includes checks that Apache Kafka need not pass."""
+    return not case.has_power_failure and case.node_count <= MAX_NODES and not {Action.FILL_DISKS, Action.RECOVER} & set(case.steps)
+
+
 def sample() -> list[int]:
     cases = map(draw_case, itertools.count(int(os.environ.get("DISK_SEED", "1"))))
-    possible = (case.seed for case in cases if not case.has_power_failure and case.node_count <= MAX_NODES)
+    possible = (case.seed for case in cases if is_comparable(case))
     return list(itertools.islice(possible, int(os.environ.get("DISK_CASES", "0"))))
 
 
@@ -40,7 +45,7 @@ class Served:
 
     without_consent: set[int]
     with_consent: set[int]
-    needs_consent: bool
+    has_no_leader: bool
 
 
 def served_now(run: CaseRun) -> set[int]:
@@ -62,10 +67,10 @@ def served_by_raftkafka(case: Case, directory: Path) -> Served:
     with real_runtime(case, directory, is_apache_kafka=False) as runtime:
         run = CaseRun(case, runtime)
         run.perform_steps()
-        leaderless = run.bring_up()
-        without_consent = served_now(run)
-        run.consent(leaderless)
-        served = Served(without_consent=without_consent, with_consent=served_now(run), needs_consent=bool(leaderless))
+        run.bring_up()
+        without_consent, has_no_leader = served_now(run), not run.has_leader()
+        run.recover()
+        served = Served(without_consent=without_consent, with_consent=served_now(run), has_no_leader=has_no_leader)
         run.check()
         return served
 
@@ -81,7 +86,7 @@ def test_raftkafka_serves_no_fewer_records_than_apache_kafka(seed: int, tmp_path
     theirs = served_by_apache_kafka(case, tmp_path / "apache")
     print(f"seed {seed}: Apache Kafka serves {len(theirs)} batches, and raftkafka {len(ours.without_consent)}")
     served = ours.without_consent
-    if len(served) < len(theirs) and ours.needs_consent:
+    if len(served) < len(theirs) and ours.has_no_leader:
         served = ours.with_consent
         print(f'seed {seed}: raftkafka serves {len(served)} after an unclean election. See "{WAITS_FOR_CONSENT}" in {DIFFERENCES.name}')
     assert len(served) >= len(theirs), f"only Apache Kafka serves the batches {sorted(theirs - served)}, counted in the order of the writes"

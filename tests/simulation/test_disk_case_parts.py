@@ -1,16 +1,17 @@
-"""The generator of disk cases covers its four choices, the operations do what they say, and the checker rejects what it must."""
+"""The generator of disk cases covers its five choices, the operations do what they say, and the checker rejects what it must."""
 
 from __future__ import annotations
 
+import attrs
 import pytest
 
 from raftkafka.base.ids import id_to_text
-from raftkafka.simulation.disk import SimDisk
-from raftkafka.simulation.disk_cases.cases import Damage, Operation, Place, Shutdown, Start, Stop, Undo
+from raftkafka.simulation.disk import DiskFull, SimDisk
+from raftkafka.simulation.disk_cases.cases import Action, Damage, Operation, Place, Reassign, RestoreStrayLog, Shutdown, Start, Stop, Undo
 from raftkafka.simulation.disk_cases.draw import draw_case
 from raftkafka.simulation.disk_cases.ledger import Ledger, Outcome
 from raftkafka.simulation.disk_cases.operations import Disks
-from raftkafka.simulation.disk_cases.simulated_files import SimulatedFiles
+from raftkafka.simulation.disk_cases.simulated_files import SimulatedFiles, SmallDisk
 from raftkafka.simulation.disk_cases.stored_logs import Batch, StoredLog, read_log, readable_batches
 from raftkafka.simulation.world import Violation
 from raftkafka.storage.record_batch import Record, build_batch
@@ -50,7 +51,9 @@ def test_seeds_cover_every_choice() -> None:
     assert {len({step.node_id for step in case.steps if isinstance(step, Damage)}) for case in cases} >= {1, 2, 3}
     last_starts = {tuple(step.node_ids for step in case.steps if isinstance(step, Start))[-3:] for case in cases}
     assert {((1,), (2,), (3,)), ((3,), (2,), (1,)), ()} <= last_starts
-    assert Undo() in steps
+    assert {type(step) for step in steps} >= {Undo, Reassign, RestoreStrayLog}
+    assert set(steps) >= set(Action)
+    assert any(case.is_compacted for case in cases)
 
 
 # The operations, and the reading of the files
@@ -70,6 +73,7 @@ def test_seeds_cover_every_choice() -> None:
         (Operation.COPY_OVER_FROM_PEER, [0, 1, 2, 3]),
         (Operation.RESTORE, [0, 1]),
         (Operation.RESTORE_OVER, [0, 1]),
+        (Operation.PUT_BACK, [0, 1, 2]),
         (Operation.MOVE_AWAY, []),
         (Operation.MOVE_BESIDE, []),
     ],
@@ -96,13 +100,31 @@ def test_directory_is_a_replica_only_if_its_topic_id_or_a_checkpoint_says_so() -
     assert offsets(files) == [0, 1, 2]
 
 
+def test_stray_log_is_on_the_disk_but_not_in_the_replica() -> None:
+    files = replica()
+    files.move(SEGMENT, SEGMENT.replace("t-0", "t-0.1-stray"))
+    log = read_log(files, "t", TOPIC_ID)
+    assert (len(log.ids), len(log.on_disk)) == (0, 3)
+
+
+def test_small_disk_has_room_again_after_a_deletion() -> None:
+    disk = SmallDisk()
+    disk.limit_bytes = 100
+    files = SimulatedFiles(disk)
+    files.write(SEGMENT, bytes(60))
+    with pytest.raises(DiskFull):
+        files.write(f"{SEGMENT}.copy", bytes(60))
+    files.remove(SEGMENT)
+    files.write(f"{SEGMENT}.copy", bytes(60))
+
+
 # The ledger
 
-FIRST, SECOND = readable_batches(segment_bytes(2))
+FIRST, SECOND = (attrs.evolve(batch, producer_id=PRODUCER_ID) for batch in readable_batches(segment_bytes(2)))
 
 
 def log_of(*batches: Batch) -> StoredLog:
-    return StoredLog(batches=batches)
+    return StoredLog(batches=batches, on_disk=frozenset(batch.id for batch in batches))
 
 
 def marker(*, commits: bool) -> Batch:
@@ -114,7 +136,7 @@ def ledger_with(outcome: Outcome) -> Ledger:
     ledger = Ledger()
     transaction = ledger.begin("producer", producer_id=PRODUCER_ID, version=1)
     for batch, owner in ((FIRST, None), (SECOND, transaction)):
-        ledger.sent(batch, owner)
+        ledger.sent(batch, owner, Record(0, 1, b"key", b"value"))
         ledger.acknowledged(batch.id)
     transaction.outcome = outcome
     return ledger
@@ -124,15 +146,44 @@ def test_batch_is_expected_until_the_damage_has_hit_its_last_copy() -> None:
     ledger, whole, damaged = ledger_with(Outcome.COMMITTED), log_of(FIRST, SECOND), log_of(SECOND)
     ledger.damaged(before={1: whole, 2: whole}, after={1: damaged, 2: whole})
     with pytest.raises(Violation, match="batches at offset 0"):
-        ledger.require_all([SECOND], "now")
+        ledger.require_all([SECOND], damaged, "now")
     ledger.damaged(before={1: damaged, 2: whole}, after={1: damaged, 2: damaged})
-    ledger.require_all([SECOND], "now")
+    ledger.require_all([SECOND], damaged, "now")
 
 
 def test_batch_that_a_broker_has_deleted_stays_expected() -> None:
     ledger = ledger_with(Outcome.COMMITTED)
     ledger.damaged(before={1: log_of(SECOND)}, after={1: log_of()})
     assert ledger.expected == {FIRST.id}
+
+
+@pytest.mark.parametrize("reason", ["the leader starts later", "the loss is accepted"])
+def test_batch_that_no_consumer_needs_must_still_stay_on_a_disk(reason: str) -> None:
+    ledger, leader = ledger_with(Outcome.COMMITTED), log_of(SECOND)
+    if reason == "the loss is accepted":
+        ledger.accept_loss(leader, after_damage=leader)
+    else:
+        leader = attrs.evolve(leader, start_offset=SECOND.base_offset)
+    ledger.require_all([SECOND], leader, "now")
+    ledger.require_kept({1: leader, 2: log_of(FIRST)}, "now")
+    with pytest.raises(Violation, match="no readable record is destroyed"):
+        ledger.require_kept({1: leader, 2: leader}, "now")
+
+
+def test_batch_that_no_producer_has_sent_is_rejected() -> None:
+    with pytest.raises(Violation, match="no invented record appears"):
+        ledger_with(Outcome.COMMITTED).require_all([FIRST, SECOND, attrs.evolve(SECOND, crc=1)], log_of(), "now")
+
+
+def test_value_may_outlive_its_tombstone_on_no_replica() -> None:
+    ledger = Ledger(is_compacted=True)
+    for batch, value in ((FIRST, b"value"), (SECOND, None)):
+        ledger.sent(batch, None, Record(0, 1, b"key", value))
+        ledger.acknowledged(batch.id)
+    ledger.require_all([], log_of(), "now")
+    ledger.require_none_deleted([FIRST, SECOND], "now")
+    with pytest.raises(Violation, match="no deleted key returns"):
+        ledger.require_none_deleted([FIRST], "now")
 
 
 def test_abort_must_hold_while_a_transaction_index_proves_it() -> None:
@@ -149,4 +200,4 @@ def test_commit_must_hold_while_its_marker_is_readable() -> None:
     ledger = ledger_with(Outcome.COMMITTED)
     ledger.damaged(before={1: log_of(FIRST, SECOND, marker(commits=True))}, after={1: log_of(SECOND, marker(commits=True))})
     with pytest.raises(Violation, match="a committed record stays committed"):
-        ledger.require_all_committed([], "now")
+        ledger.require_all_committed([], log_of(), "now")

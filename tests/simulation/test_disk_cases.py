@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from raftkafka.simulation.disk_cases.cases import (
+    Action,
     Backup,
     Case,
     Damage,
@@ -12,13 +13,13 @@ from raftkafka.simulation.disk_cases.cases import (
     MoveLeader,
     Operation,
     Place,
-    Read,
+    Reassign,
+    RestoreStrayLog,
     Shutdown,
     Start,
     Step,
     Stop,
     Wait,
-    WaitUntilHealthy,
     Write,
 )
 from raftkafka.simulation.disk_cases.draw import draw_case
@@ -66,15 +67,15 @@ def test_later_segments_survive_the_removal_of_the_oldest_one_from_every_replica
 
 
 def test_stale_follower_does_not_replace_a_leader_with_one_corrupt_batch() -> None:
-    stale = (Write(batch_count=5), shut_down(2), WaitUntilHealthy(), Write(batch_count=10))
+    stale = (Write(batch_count=5), shut_down(2), Action.WAIT_UNTIL_HEALTHY, Write(batch_count=10))
     corruption = Damage(node_id=1, operation=Operation.FLIP_BIT, place=Place.SEGMENT, where=0.1)
-    assert not run(*stale, shut_down(1), corruption, start(1), Wait(duration_ms=5_000), Read(), start(2), replicas=(1, 2)).consents
+    assert not run(*stale, shut_down(1), corruption, start(1), Wait(duration_ms=5_000), Action.READ, start(2), replicas=(1, 2)).consents
 
 
 def test_corrupt_batch_before_an_abort_marker_leaves_the_transaction_aborted() -> None:
     aborted = (Write(batch_count=1, producer=0), Write(batch_count=3), EndTransaction(producer=0, commits=False), Write(batch_count=8))
     corruption = Damage(node_id=1, operation=Operation.FLIP_BIT, place=Place.SEGMENT, where=0.4)
-    noticing = (start(1), Wait(duration_ms=5_000), Read(), shut_down(1), start(1))
+    noticing = (start(1), Wait(duration_ms=5_000), Action.READ, shut_down(1), start(1))
     run(*aborted, shut_down(1), corruption, *noticing, replicas=(1,))
 
 
@@ -82,6 +83,32 @@ def test_cluster_starts_from_a_backup_during_which_the_metadata_changed() -> Non
     backup = (Backup(share=0.25), MoveLeader(node_id=2), Backup())
     restores = [Damage(node_id=node_id, operation=Operation.RESTORE, place=Place.NODE) for node_id in NODES]
     assert not run(Write(batch_count=8), *backup, kill(*NODES), *restores, start(*NODES)).consents
+
+
+def test_operator_must_accept_a_hole_that_every_replica_has() -> None:
+    removals = [Damage(node_id=node_id, operation=Operation.REMOVE, place=Place.SEGMENT, which=0.5) for node_id in NODES]
+    assert run(Write(batch_count=15), shut_down(*NODES), *removals, start(*NODES)).consents == ["t"]
+
+
+def test_lower_replication_factor_waits_for_the_repair_of_the_replica_that_stays() -> None:
+    removal = Damage(node_id=2, operation=Operation.REMOVE, place=Place.SEGMENT, which=0.3)
+    outage = (shut_down(2), removal, start(2), Wait(duration_ms=1_000))
+    assert not run(Write(batch_count=30), Action.THROTTLE, *outage, Reassign(node_ids=(2,)), replicas=(1, 2)).consents
+
+
+def test_repair_fits_on_a_nearly_full_disk() -> None:
+    corruption = Damage(node_id=1, operation=Operation.FLIP_BIT, place=Place.SEGMENT, where=0.5)
+    assert not run(Write(batch_count=15), shut_down(1), corruption, Action.FILL_DISKS, start(1)).consents
+
+
+def test_expired_segments_are_served_by_the_follower_that_gets_them_back() -> None:
+    put_back = Damage(node_id=2, operation=Operation.PUT_BACK, place=Place.PARTITION)
+    finished = run(Write(batch_count=20), Backup(), Action.EXPIRE, shut_down(2), put_back, start(2))
+    assert min(finished.ledger.expected)[0] == 0
+
+
+def test_stray_log_of_one_node_restores_a_deleted_topic() -> None:
+    assert not run(Write(batch_count=8), MoveLeader(node_id=2), Write(batch_count=8), RestoreStrayLog(node_id=3)).consents
 
 
 def test_node_from_a_snapshot_does_not_truncate_an_intact_replica() -> None:

@@ -1,6 +1,8 @@
-"""The requests of an operator: creating the topics, reading the cluster's health, electing leaders and aborting hanging transactions."""
+"""The requests of an operator: managing the topics, reading the cluster's health, electing leaders and aborting hanging transactions."""
 
 from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
 
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.alter_partition_reassignments import (
@@ -9,57 +11,73 @@ from raftkafka.protocol.messages.alter_partition_reassignments import (
     ReassignableTopic,
 )
 from raftkafka.protocol.messages.create_topics import CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
+from raftkafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
+from raftkafka.protocol.messages.describe_failures import HOLES_ARE_SERVED, DescribeFailuresRequest, NotableLog
 from raftkafka.protocol.messages.describe_producers import DescribeProducersRequest, ProducerState, TopicRequest
 from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
+from raftkafka.protocol.messages.incremental_alter_configs import AlterableConfig, AlterConfigsResource, IncrementalAlterConfigsRequest
 from raftkafka.protocol.messages.write_txn_markers import WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest
 from raftkafka.simulation.disk_cases.cases import TOPIC, TOPICS, Case
 from raftkafka.simulation.disk_cases.runtime import wait_until
-from raftkafka.simulation.disk_cases.wire import REQUEST_TIMEOUT_MS, Wire, partitions_in
+from raftkafka.simulation.disk_cases.wire import REQUEST_TIMEOUT_MS, Wire, error_of, partitions_in
 from raftkafka.simulation.world import Violation
 
 PREFERRED, UNCLEAN = 0, 1
 """The election types of ElectLeaders."""
+TOPIC_RESOURCE, BROKER_RESOURCE = 2, 4
+COMPACTION = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": 0.01, "delete.retention.ms": 500}
 
 
 class Admin:
     """An admin client. A method that waits raises `Violation` if the cluster does not do its part."""
 
     def __init__(self, wire: Wire, case: Case) -> None:
+        self.replicas = case.replicas
+        """The nodes on which the operator wants the replicas."""
+        self.topic_ids: dict[str, bytes] = {}
         self._wire = wire
         self._case = case
 
-    def create_topics(self) -> dict[str, bytes]:
-        """Creates the case's topics, and returns their ids."""
-        case = self._case
-        configs = {"min.insync.replicas": case.min_isr, "retention.ms": -1, "internal.segment.bytes": case.segment_bytes}
-        topics = [
-            CreatableTopic(
-                name=topic,
-                num_partitions=-1,
-                replication_factor=-1,
-                assignments=[CreatableReplicaAssignment(partition_index=0, broker_ids=list(case.replicas))],
-                configs=[CreatableTopicConfig(name=name, value=str(value)) for name, value in configs.items()],
-            )
-            for topic in TOPICS
-        ]
-        request = CreateTopicsRequest(topics=topics, timeout_ms=REQUEST_TIMEOUT_MS)
-
-        def topic_ids() -> dict[str, bytes]:
-            response = self._wire.metadata(case.replicas[0])
-            return {topic.name: topic.topic_id for topic in (response.topics if response else ()) if topic.name and topic.partitions}
+    def create(self, topic: str, replicas: Sequence[int]) -> None:
+        configs = {"min.insync.replicas": self._case.min_isr, "retention.ms": -1, "internal.segment.bytes": self._case.segment_bytes}
+        compaction = COMPACTION if topic == TOPIC and self._case.is_compacted else {}
+        creatable = CreatableTopic(
+            name=topic,
+            num_partitions=-1,
+            replication_factor=-1,
+            assignments=[CreatableReplicaAssignment(partition_index=0, broker_ids=list(replicas))],
+            configs=[CreatableTopicConfig(name=name, value=str(value)) for name, value in {**configs, **compaction}.items()],
+        )
 
         def create() -> bool:
-            self._wire.send_to_any(ApiKey.CREATE_TOPICS, request)
-            return len(topic_ids()) == len(TOPICS)
+            self._wire.send_to_any(ApiKey.CREATE_TOPICS, CreateTopicsRequest(topics=[creatable], timeout_ms=REQUEST_TIMEOUT_MS))
+            response = self._wire.metadata(replicas[0])
+            self.topic_ids |= {each.name: each.topic_id for each in (response.topics if response else ()) if each.name and each.partitions}
+            return topic in self.topic_ids
 
         wait_until(self._wire.runtime, create)
-        self.require_health("at the first start")
-        return topic_ids()
+
+    def delete(self, topic: str) -> None:
+        del self.topic_ids[topic]
+        request = DeleteTopicsRequest(topics=[DeleteTopicState(name=topic)], timeout_ms=REQUEST_TIMEOUT_MS)
+        wait_until(self._wire.runtime, lambda: self._wire.send_to_any(ApiKey.DELETE_TOPICS, request) and not self._wire.find_leader(topic))
+
+    def configure(self, name: str, value: object, *, topic: str = "") -> None:
+        """Sets a config of a topic, or the default of all brokers."""
+        configs = [AlterableConfig(name=name, value=str(value))]
+        resource = AlterConfigsResource(resource_type=TOPIC_RESOURCE if topic else BROKER_RESOURCE, resource_name=topic, configs=configs)
+        self._wire.send_to_any(ApiKey.INCREMENTAL_ALTER_CONFIGS, IncrementalAlterConfigsRequest(resources=[resource]))
+
+    def reassign(self, replicas: tuple[int, ...]) -> None:
+        self.replicas = replicas
+        partitions = [ReassignablePartition(partition_index=0, replicas=list(replicas))]
+        request = AlterPartitionReassignmentsRequest(topics=[ReassignableTopic(name=topic, partitions=partitions) for topic in TOPICS])
+        wait_until(self._wire.runtime, lambda: not error_of(self._wire.send_to_any(ApiKey.ALTER_PARTITION_REASSIGNMENTS, request)))
 
     def problem(self) -> str:
-        """Returns why the running nodes are not healthy, or an empty string. They are if the running replicas are the ISR."""
+        """Returns why the running nodes are not healthy, or an empty string. They are if the running replicas are intact and the ISR."""
         running = self._wire.running()
-        live_replicas = sorted(set(self._case.replicas).intersection(running))
+        live_replicas = sorted(set(self.replicas).intersection(running))
         leaders: dict[str, int] = {}
         for node_id in running:
             response = self._wire.metadata(node_id)
@@ -75,11 +93,29 @@ class Admin:
                 if not is_led or sorted(partition.isr_nodes) != live_replicas or set(partition.offline_replicas).intersection(running):
                     state = f"leader {partition.leader_id}, ISR {partition.isr_nodes} and offline replicas {partition.offline_replicas}"
                     return f"node {node_id} reports that {topic}-0 has {state}"
-        return ""
+        return next((f"node {node_id} reports holes" for node_id in live_replicas if self._damaged_logs(node_id)), "")
 
-    def require_health(self, when: str, *, invariant: str = "progress") -> None:
+    def topics_without_intact_replica(self) -> list[str]:
+        """Returns the topics whose leader serves its holes, and whose other replicas have holes too."""
+        logs = {node_id: self._damaged_logs(node_id) for node_id in self._case.node_ids}
+        partitions = partitions_in(self._wire.metadata(self.replicas[0])) if any(logs.values()) else {}
+        return [
+            topic
+            for topic, partition in partitions.items()
+            if partition.leader_id > 0
+            and all(topic in logs[node_id] for node_id in partition.replica_nodes)
+            and logs[partition.leader_id][topic].availability == HOLES_ARE_SERVED
+        ]
+
+    def _damaged_logs(self, node_id: int) -> Mapping[str, NotableLog]:
+        """Returns the logs with holes by topic, as `make cluster-status` gets them. Apache Kafka closes the connection instead."""
+        response = self._wire.send(node_id, ApiKey.DESCRIBE_FAILURES, DescribeFailuresRequest())
+        logs = {log.topic_id: log for log in (response.logs if response else ()) if log.holes}
+        return {topic: logs[topic_id] for topic, topic_id in self.topic_ids.items() if topic_id in logs}
+
+    def require_health(self, when: str) -> None:
         if not wait_until(self._wire.runtime, lambda: not self.problem()):
-            raise Violation(f"the cluster is not healthy {when}: {self.problem()}", invariant=invariant)
+            raise Violation(f"the cluster is not healthy {when}: {self.problem()}", invariant="progress")
 
     def offline_replicas(self) -> list[int]:
         """Returns the running nodes that have an offline replica."""
@@ -89,25 +125,18 @@ class Admin:
 
     def move_leader(self, node_id: int, *, invariant: str = "progress") -> None:
         """Makes a replica the preferred one, and elects it."""
-        replicas = [node_id, *(each for each in self._case.replicas if each != node_id)]
-        topics = [
-            ReassignableTopic(name=topic, partitions=[ReassignablePartition(partition_index=0, replicas=replicas)]) for topic in TOPICS
-        ]
 
         def leads() -> bool:
             partitions = partitions_in(self._wire.metadata(node_id))
             return [partition.leader_id for partition in partitions.values()] == [node_id] * len(TOPICS)
 
         def move() -> bool:
-            self._wire.send_to_any(ApiKey.ALTER_PARTITION_REASSIGNMENTS, AlterPartitionReassignmentsRequest(topics=topics))
+            self.reassign((node_id, *(each for each in self.replicas if each != node_id)))
             self.elect(PREFERRED, *TOPICS)
             return wait_until(self._wire.runtime, leads, timeout_ms=500)
 
         if not leads() and not wait_until(self._wire.runtime, move):
             raise Violation(f"node {node_id} does not become the leader: {self.problem()}", invariant=invariant)
-        self.require_health(f"after node {node_id} became the leader", invariant=invariant)
-        for topic in TOPICS:
-            self._wire.find_leader(topic)
 
     def elect(self, election_type: int, *topics: str) -> None:
         partitions = [TopicPartitions(topic=topic, partitions=[0]) for topic in topics]

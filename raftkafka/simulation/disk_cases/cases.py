@@ -31,6 +31,7 @@ class Operation(enum.StrEnum):
     COPY_OVER_FROM_PEER = "overwrite with another replica's"
     RESTORE = "replace with the backup of"
     RESTORE_OVER = "overwrite with the backup of"
+    PUT_BACK = "put the missing segments of the backup into"
     OVERLAP = "merge the next two segments into"
     """The first of the two stays, as if an operator had restored it after a compaction."""
     MOVE_AWAY = "move out of the log directory"
@@ -71,10 +72,12 @@ class Write:
 
     batch_count: int
     producer: int | None = None
+    deletes_keys: bool = False
 
     def __str__(self) -> str:
         writer = "without a transaction" if self.producer is None else f"in the transaction of producer {self.producer}"
-        return f"write {self.batch_count} {'batch' if self.batch_count == 1 else 'batches'} {writer}"
+        content = " of tombstones" if self.deletes_keys else ""
+        return f"write {self.batch_count} {'batch' if self.batch_count == 1 else 'batches'}{content} {writer}"
 
 
 @attrs.frozen(kw_only=True)
@@ -131,12 +134,6 @@ class Wait:
         return f"wait {self.duration_ms} ms"
 
 
-@attrs.frozen
-class WaitUntilHealthy:
-    def __str__(self) -> str:
-        return "wait until the running replicas are the ISR"
-
-
 @attrs.frozen(kw_only=True)
 class Damage:
     """One operation on one node. `which` selects among the files of a kind, from the oldest (0) to the newest, and `where` in a file."""
@@ -156,23 +153,46 @@ class Damage:
         return f"on node {self.node_id}, {self.operation} {self.place}{partition}{peer}"
 
 
-@attrs.frozen
-class Read:
-    """Lets a consumer read what it can, so that the leader notices the damage."""
-
-    def __str__(self) -> str:
-        return "let a consumer try to read the partition"
-
-
-@attrs.frozen
+@attrs.frozen(kw_only=True)
 class Undo:
-    """Puts back what each `Damage` has changed."""
+    """Puts back what each `Damage` has changed on these nodes."""
+
+    node_ids: tuple[int, ...]
 
     def __str__(self) -> str:
-        return "undo the damage"
+        return f"undo the damage on {_nodes(self.node_ids)}"
 
 
-Step = Write | EndTransaction | MoveLeader | Backup | Stop | Start | Wait | WaitUntilHealthy | Damage | Read | Undo
+@attrs.frozen(kw_only=True)
+class Reassign:
+    """Begins a reassignment of both topics."""
+
+    node_ids: tuple[int, ...]
+
+    def __str__(self) -> str:
+        return f"reassign the partitions to {_nodes(self.node_ids)}"
+
+
+@attrs.frozen(kw_only=True)
+class RestoreStrayLog:
+    node_id: int
+
+    def __str__(self) -> str:
+        return f"delete the topic while node {self.node_id} is down, and restore it from that node's stray log"
+
+
+class Action(enum.StrEnum):
+    """The steps without parameters."""
+
+    WAIT_UNTIL_HEALTHY = "wait until the running replicas are the ISR"
+    READ = "let a consumer try to read the partition"
+    THROTTLE = "throttle the replicas that are out of sync"
+    EXPIRE = "let retention delete the oldest segments"
+    FILL_DISKS = "leave each disk just enough space for the batches that it lacks"
+    RECOVER = "recover the cluster, and give up the records that the leader lacks"
+
+
+Step = Write | EndTransaction | MoveLeader | Backup | Stop | Start | Wait | Damage | Undo | Reassign | RestoreStrayLog | Action
 
 
 @attrs.frozen(kw_only=True)
@@ -190,10 +210,16 @@ class Case:
     segment_bytes: int = 1024
     fetch_bytes: int = 1 << 20
     checkpoint_interval_ms: int = 60_000
+    cleaner_backoff_ms: int | None = None
+    """If this is set, the topic is compacted."""
 
     @property
     def node_ids(self) -> tuple[int, ...]:
         return tuple(range(1, self.node_count + 1))
+
+    @property
+    def is_compacted(self) -> bool:
+        return self.cleaner_backoff_ms is not None
 
     @property
     def has_power_failure(self) -> bool:
@@ -205,7 +231,10 @@ class Case:
         return {
             "auto.leader.rebalance.enable": "false",
             "auto.create.topics.enable": "false",
-            "log.cleaner.enable": "false",
+            "log.cleaner.enable": str(self.is_compacted).lower(),
+            "log.cleaner.backoff.ms": str(self.cleaner_backoff_ms or 15_000),
+            "log.retention.check.interval.ms": "500" if Action.EXPIRE in self.steps else "300000",
+            "replica.fetch.max.bytes": str(self.fetch_bytes),
             "transaction.state.log.num.partitions": "1",
             "log.flush.offset.checkpoint.interval.ms": str(self.checkpoint_interval_ms),
             "replica.high.watermark.checkpoint.interval.ms": str(min(self.checkpoint_interval_ms, 5_000)),
@@ -215,6 +244,7 @@ class Case:
         return (
             f"{_nodes(self.node_ids)}, replicas on {_nodes(self.replicas)}, min.insync.replicas={self.min_isr}, "
             f"transaction protocol versions {' and '.join(map(str, self.transaction_versions))}"
+            f"{', a compacted topic' if self.is_compacted else ''}"
         )
 
 

@@ -26,6 +26,8 @@ class Reading:
     """The batches that a consumer has delivered, and the reason for each offset at which it was stuck."""
 
     batches: list[Batch] = attrs.Factory(list)
+    corrupt: list[Batch] = attrs.Factory(list)
+    """The batches with wrong checksums that librdkafka would have delivered."""
     stuck: dict[int, str] = attrs.Factory(dict)
 
 
@@ -85,13 +87,17 @@ class Consumer:
         data = bytes(result.records or b"")
         announced = sorted(result.aborted_transactions or (), key=lambda each: each.first_offset)
         aborted_producers = set()
-        batch = batch_at(data, 0)
-        while batch is not None:
+        position = 0
+        while (batch := batch_at(data, position, verifies_checksum=False)) is not None:
+            is_corrupt = batch_at(data, position) is None
             while announced and announced[0].first_offset < batch.end_offset:
                 aborted_producers.add(announced.pop(0).producer_id)
+            has_new_records = batch.commits is None and not batch.is_empty and batch.end_offset > self._position
             if batch.commits is False:
                 aborted_producers.discard(batch.producer_id)
-            elif batch.commits is None and batch.end_offset > self._position and batch.producer_id not in aborted_producers:
-                self._reading.batches.append(batch)
+            elif has_new_records and batch.producer_id not in aborted_producers:
+                (self._reading.corrupt if is_corrupt else self._reading.batches).append(batch)
+            if is_corrupt:
+                return
             self._position = max(self._position, batch.end_offset)
-            batch = batch_at(data, batch.position + batch.size_bytes)
+            position += batch.size_bytes

@@ -1,4 +1,4 @@
-"""Derives a case from a seed, by four choices: an operation, the replicas that it hits, how the nodes stop, and the order of their starts.
+"""Derives a case by five choices: a situation, an operation, the replicas that it hits, how the nodes stop and how they start.
 
 Invariant: every write before the damage can be acknowledged, because enough replicas and a majority of the controllers are running.
 """
@@ -6,7 +6,7 @@ Invariant: every write before the damage can be acknowledged, because enough rep
 from __future__ import annotations
 
 import random
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import TypeVar
 
 import attrs
@@ -14,6 +14,7 @@ import attrs
 from raftkafka.simulation.disk_cases.cases import (
     TOPIC,
     TRANSACTION_STATE,
+    Action,
     Backup,
     Case,
     Damage,
@@ -21,14 +22,14 @@ from raftkafka.simulation.disk_cases.cases import (
     MoveLeader,
     Operation,
     Place,
-    Read,
+    Reassign,
+    RestoreStrayLog,
     Shutdown,
     Start,
     Step,
     Stop,
     Undo,
     Wait,
-    WaitUntilHealthy,
     Write,
 )
 
@@ -85,19 +86,22 @@ _REMOVALS = (Operation.REMOVE, Operation.MOVE_AWAY, Operation.MOVE_BESIDE, Opera
 def draw_case(seed: int) -> Case:
     """Returns the case of a seed."""
     rng = random.Random(f"{seed}/disk-case")
+    situations: Mapping[Callable[[Case, random.Random], Case], int] = {
+        _ordinary: 40,
+        _during_reassignment: 16,
+        _during_compaction: 14,
+        _on_full_disks: 10,
+        _after_retention: 10,
+        _after_stray_log: 4,
+        _with_diverging_log: 6,
+    }
+    situation = _weighted(situations, rng)
     layout = _layout(seed, rng)
-    damages = _damages(layout, rng)
-    steps = _history(layout, rng, has_backup=any(damage.operation in _FROM_BACKUP for damage in damages))
-    stale = _stale_replicas(layout, rng)
-    for count, node_id in enumerate(stale, start=1):
-        steps += [Stop(node_ids=(node_id,), shutdown=_weighted(SHUTDOWNS, rng)), WaitUntilHealthy()]
-        if len(layout.replicas) - count >= layout.min_isr:
-            steps += _writes(rng)
-    stopped = [node_id for node_id in _nodes_to_stop(layout, damages, rng) if node_id not in stale]
-    steps += [*_stops(stopped, rng), *damages, *_starts([*stale, *stopped], rng)]
-    if rng.random() < 0.2:
-        steps += _undoing(damages, rng)
-    return attrs.evolve(layout, steps=tuple(steps), later_steps=_later_steps(rng))
+    while len(layout.replicas) == 1 and situation is _with_diverging_log:
+        layout = _layout(seed, rng)
+    if situation in (_during_reassignment, _after_stray_log):
+        layout = attrs.evolve(layout, node_count=max(layout.node_count, 3))
+    return attrs.evolve(situation(layout, rng), later_steps=_later_steps(rng))
 
 
 def _layout(seed: int, rng: random.Random) -> Case:
@@ -116,10 +120,83 @@ def _layout(seed: int, rng: random.Random) -> Case:
     )
 
 
+# The situations
+
+
+def _ordinary(layout: Case, rng: random.Random) -> Case:
+    damages = _damages(layout, rng)
+    steps = [*_history(layout, rng, damages), *_outage(layout, rng, damages)]
+    return _case(layout, steps + _undoing(damages, rng) if rng.random() < 0.2 else steps)
+
+
+def _during_reassignment(layout: Case, rng: random.Random) -> Case:
+    """The damage hits old or new replicas during a slow reassignment, or the reassignment begins during the repair."""
+    move = Reassign(node_ids=tuple(rng.sample(layout.node_ids, rng.randint(layout.min_isr, 3))))
+    if rng.random() < 0.6:
+        damages = _partition_damages(attrs.evolve(layout, replicas=tuple(sorted({*layout.replicas, *move.node_ids}))), rng)
+        outage = _outage(layout, rng, damages, before_stops=(move, *_gap(rng.choice((100, 700, 1_500)))))
+    else:
+        damages = _partition_damages(layout, rng)
+        outage = [*_outage(layout, rng, damages), Wait(duration_ms=1_500), move]
+    return _case(layout, _without_power_failures([*_history(layout, rng, damages), Action.THROTTLE, *outage]))
+
+
+def _during_compaction(layout: Case, rng: random.Random) -> Case:
+    """Every replica has every tombstone and marker before it stops, because the others may remove those while it is down."""
+    layout = attrs.evolve(layout, cleaner_backoff_ms=rng.choice((100, 1_000, 3_000)))
+    damages = _partition_damages(layout, rng)
+    steps = [*_history(layout, rng, damages), *(EndTransaction(producer=each, commits=rng.random() < 0.5) for each in PRODUCERS)]
+    steps += [Write(batch_count=10), Write(batch_count=4, deletes_keys=True), Write(batch_count=rng.randint(8, 16))]
+    stopped = _nodes_to_stop(layout, damages, rng)
+    steps += [*_stops(stopped, rng), *damages, *_gap(rng.choice(START_GAPS_MS)), *_starts(stopped, rng)]
+    return _case(layout, _without_power_failures(steps))
+
+
+def _on_full_disks(layout: Case, rng: random.Random) -> Case:
+    damages = _partition_damages(layout, rng)
+    return _case(layout, [*_history(layout, rng, damages), *_outage(layout, rng, damages, before_starts=(Action.FILL_DISKS,))])
+
+
+def _after_retention(layout: Case, rng: random.Random) -> Case:
+    """The operator puts expired segments back on stopped nodes. Other replicas may be damaged."""
+    restored = rng.sample(layout.replicas, rng.randint(1, len(layout.replicas)))
+    put_back = [Damage(node_id=node_id, operation=Operation.PUT_BACK, place=Place.PARTITION) for node_id in restored]
+    damages = _partition_damages(layout, rng) if rng.random() < 0.5 else []
+    steps = [*_history(layout, rng, ()), Backup(), Action.EXPIRE, *_writes(rng), *_stops(restored, rng), *put_back, *_starts(restored, rng)]
+    return _case(layout, [*steps, Action.WAIT_UNTIL_HEALTHY, *_outage(layout, rng, damages)] if damages else steps)
+
+
+def _after_stray_log(layout: Case, rng: random.Random) -> Case:
+    damages = [damage for damage in _partition_damages(layout, rng) if damage.operation not in _FROM_BACKUP]
+    restoration: list[Step] = [RestoreStrayLog(node_id=rng.choice(layout.replicas)), Action.WAIT_UNTIL_HEALTHY]
+    return _case(layout, [*_history(layout, rng, ()), *restoration, *_writes(rng), *_outage(layout, rng, damages)])
+
+
+def _with_diverging_log(layout: Case, rng: random.Random) -> Case:
+    """Every replica loses the end of its log. One gets its files back after new records have reused their offsets."""
+    operation = rng.choice((Operation.MOVE_AWAY, Operation.RESTORE))
+    damages = [Damage(node_id=node_id, operation=operation, place=Place.PARTITION) for node_id in layout.replicas]
+    steps = [*_history(layout, rng, damages), *_stops(layout.replicas, rng), *damages, *_starts(layout.replicas, rng), Action.RECOVER]
+    steps += [Write(batch_count=rng.choice((1, 5, 30))), *_undoing([rng.choice(damages)], rng)]
+    return _case(layout, _without_power_failures(steps))
+
+
+def _case(layout: Case, steps: Sequence[Step]) -> Case:
+    return attrs.evolve(layout, steps=tuple(steps))
+
+
+def _without_power_failures(steps: Sequence[Step]) -> list[Step]:
+    """Replaces power failures with kills, where `replicas.py` cannot tell which losses they explain."""
+    return [
+        attrs.evolve(step, shutdown=Shutdown.KILL) if isinstance(step, Stop) and step.shutdown is Shutdown.POWER_FAILURE else step
+        for step in steps
+    ]
+
+
 # The data
 
 
-def _history(layout: Case, rng: random.Random, *, has_backup: bool) -> list[Step]:
+def _history(layout: Case, rng: random.Random, damages: Sequence[Damage]) -> list[Step]:
     """Returns writes in three leader epochs or more. They include a committed and an aborted transaction, and leave one open."""
     first, second = rng.sample(PRODUCERS, 2)
     parts = [
@@ -130,7 +207,7 @@ def _history(layout: Case, rng: random.Random, *, has_backup: bool) -> list[Step
     rng.shuffle(parts)
     leader = layout.replicas[0]
     steps: list[Step] = list(parts[0])
-    backup_before = rng.choice(parts[1:]) if has_backup else None
+    backup_before = rng.choice(parts[1:]) if any(damage.operation in _FROM_BACKUP for damage in damages) else None
     for part in parts[1:]:
         followers = [node_id for node_id in layout.replicas if node_id != leader]
         if followers:
@@ -163,7 +240,7 @@ def _writes(rng: random.Random) -> list[Step]:
 
 
 def _restart(node_ids: tuple[int, ...], *meanwhile: Step) -> list[Step]:
-    return [Stop(node_ids=node_ids, shutdown=Shutdown.GRACEFUL), *meanwhile, Start(node_ids=node_ids), WaitUntilHealthy()]
+    return [Stop(node_ids=node_ids, shutdown=Shutdown.GRACEFUL), *meanwhile, Start(node_ids=node_ids), Action.WAIT_UNTIL_HEALTHY]
 
 
 def _backup(layout: Case, rng: random.Random) -> list[Step]:
@@ -208,6 +285,15 @@ def _damages(layout: Case, rng: random.Random) -> list[Damage]:
     return damages
 
 
+def _partition_damages(layout: Case, rng: random.Random) -> list[Damage]:
+    """Returns damage inside the topic's directories. A compacted log gets no older files, which would bring deleted keys back."""
+    excluded = (*_FROM_BACKUP, *_FROM_PEER, Operation.OVERLAP) if layout.is_compacted else ()
+    while True:
+        damages = _damages(layout, rng)
+        if all(each.topic == TOPIC and each.place.is_in_partition and each.operation not in excluded for each in damages):
+            return damages
+
+
 def _damage(node_id: int, layout: Case, rng: random.Random) -> Damage:
     peers = [each for each in layout.replicas if each != node_id]
     operation = _weighted({each: weight for each, weight in OPERATIONS.items() if peers or each not in _FROM_PEER}, rng)
@@ -236,6 +322,20 @@ def _which(rng: random.Random) -> float:
 
 
 # How the nodes stop, and the order of their starts
+
+
+def _outage(
+    layout: Case, rng: random.Random, damages: Sequence[Damage], *, before_stops: Sequence[Step] = (), before_starts: Sequence[Step] = ()
+) -> list[Step]:
+    """Returns the damage, with the stops before it and the starts after it."""
+    steps: list[Step] = []
+    stale = _stale_replicas(layout, rng)
+    for count, node_id in enumerate(stale, start=1):
+        steps += [Stop(node_ids=(node_id,), shutdown=_weighted(SHUTDOWNS, rng)), Action.WAIT_UNTIL_HEALTHY]
+        if len(layout.replicas) - count >= layout.min_isr:
+            steps += _writes(rng)
+    stopped = [node_id for node_id in _nodes_to_stop(layout, damages, rng) if node_id not in stale]
+    return [*steps, *before_stops, *_stops(stopped, rng), *damages, *before_starts, *_starts([*stale, *stopped], rng)]
 
 
 def _stale_replicas(layout: Case, rng: random.Random) -> list[int]:
@@ -272,7 +372,7 @@ def _undoing(damages: Sequence[Damage], rng: random.Random) -> list[Step]:
     """Returns the steps of an operator who regrets the damage, after the nodes have had time to notice it."""
     hit = sorted({damage.node_id for damage in damages})
     stop = Stop(node_ids=tuple(hit), shutdown=rng.choice((Shutdown.GRACEFUL, Shutdown.KILL)))
-    return [Wait(duration_ms=rng.choice((1_000, 6_000))), Read(), stop, Undo(), *_starts(hit, rng)]
+    return [Wait(duration_ms=rng.choice((1_000, 6_000))), Action.READ, stop, Undo(node_ids=stop.node_ids), *_starts(hit, rng)]
 
 
 def _gap(duration_ms: int) -> list[Step]:

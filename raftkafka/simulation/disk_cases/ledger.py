@@ -1,10 +1,10 @@
 """Records what the producers have written, decides what must survive the damage, and checks what the consumers receive.
 
 Invariants
-- A batch stops being `expected` only if the operator or a power failure has destroyed its last readable copy, or through `forgive`.
-  Whatever a broker does to its files releases nothing.
-- A transaction's outcome must hold as long as some replica proves it, by its marker or by an entry of a transaction index.
-- While the `log-bounds` files are valid, no aborted record may appear even without such proof.
+- A batch must stay on some disk until the operator, retention or a power failure has destroyed its last readable copy, or until `release`.
+  An accepted loss only ends the duty to serve it. Whatever else a broker does to its files releases nothing.
+- A transaction's outcome must hold as long as some replica proves it, by its marker or by an entry of a transaction index. When no replica
+  is intact, only the leader's proof counts.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ import attrs
 
 from raftkafka.simulation.disk_cases.stored_logs import Batch, BatchId, StoredLog
 from raftkafka.simulation.world import Violation
+from raftkafka.storage.record_batch import Record
 
 Logs = Mapping[int, StoredLog]
 """The replicas of a partition, by node id."""
@@ -47,17 +48,22 @@ class Transaction:
 class _Written:
     number: int
     transaction: Transaction | None
+    first_record: Record
 
 
 class Ledger:
     """All batches and transactions of a case."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, is_compacted: bool = False) -> None:
         self.expected: set[BatchId] = set()
-        """The acknowledged batches that a consumer must receive."""
+        """The acknowledged batches that a consumer must receive, unless the leader's log starts after them."""
+        self.kept: set[BatchId] = set()
+        """The acknowledged batches that must be readable on some disk."""
         self.transactions: list[Transaction] = []
-        self.has_valid_bounds = False
-        """Whether `log-bounds` still tells each replica which transactions had ended, and whether it has lost an abort."""
+        self._is_compacted = is_compacted
+        self._given_up: set[BatchId] = set()
+        self._latest: dict[bytes | None, int] = {}
+        """The checksum of the last batch that was sent with each key."""
         self._written: dict[int, _Written] = {}
         """Every batch that was sent, by its checksum."""
         self._acknowledged: set[BatchId] = set()
@@ -69,13 +75,15 @@ class Ledger:
         self.transactions.append(Transaction(transactional_id=transactional_id, producer_id=producer_id, version=version))
         return self.transactions[-1]
 
-    def sent(self, batch: Batch, transaction: Transaction | None) -> None:
-        self._written[batch.crc] = _Written(number=len(self._written), transaction=transaction)
+    def sent(self, batch: Batch, transaction: Transaction | None, first_record: Record) -> None:
+        self._written[batch.crc] = _Written(number=len(self._written), transaction=transaction, first_record=first_record)
+        self._latest[first_record.key] = batch.crc
 
     def acknowledged(self, batch_id: BatchId) -> None:
         base_offset, crc = batch_id
         self._acknowledged.add(batch_id)
         self.expected.add(batch_id)
+        self.kept.add(batch_id)
         if (transaction := self._written[crc].transaction) is not None:
             transaction.last_offset = base_offset
 
@@ -84,12 +92,14 @@ class Ledger:
     def damaged(self, *, before: Logs, after: Logs) -> None:
         """Takes note of a change that no broker has made. It can also bring batches back."""
         self.expected -= readable_ids(before) - readable_ids(after)
-        self.expected |= readable_ids(after) & self._acknowledged
+        self.expected |= readable_ids(after) & self._acknowledged - self._given_up
+        self.kept -= _ids_on_disk(before) - _ids_on_disk(after)
+        self.kept |= _ids_on_disk(after) & self._acknowledged
         self._acknowledged_before_damage = set(self._acknowledged)
         self._find_markers(before)
         for transaction in self.transactions:
-            if _is_proved(transaction, before) or _is_proved(transaction, after):
-                transaction.has_lost_outcome = not _is_proved(transaction, after)
+            if _is_proved(transaction, before.values()) or _is_proved(transaction, after.values()):
+                transaction.has_lost_outcome = not _is_proved(transaction, after.values())
 
     def _find_markers(self, logs: Logs) -> None:
         """Finds the marker of each transaction that has ended. It is the producer's first marker after the transaction's last batch."""
@@ -99,17 +109,26 @@ class Ledger:
                 own = (each for each in markers if each.producer_id == transaction.producer_id and each.base_offset > offset)
                 transaction.marker = next(own, None)
 
-    def forgive(self, is_lost: Callable[[BatchId], bool]) -> None:
-        """Stops expecting some batches, and the outcomes of the transactions whose markers are among them."""
+    def accept_loss(self, leader: StoredLog, *, after_damage: StoredLog) -> None:
+        """Expects only what the leader has, or had after the damage. It must have the best log, so a batch beyond its end stays."""
+        end_offset = max((batch.end_offset for batch in leader.batches), default=0)
+        self._given_up = self._acknowledged - leader.ids - after_damage.ids
+        self.expected -= {each for each in self._given_up if each[0] < end_offset}
+        for transaction in self.transactions:
+            if transaction.marker is not None and not _is_proved(transaction, (leader, after_damage)):
+                transaction.has_lost_outcome = True
+
+    def release(self, is_lost: Callable[[BatchId], bool]) -> None:
+        """Stops checking some batches, and the outcomes of the transactions whose markers are among them."""
         self.expected = {each for each in self.expected if not is_lost(each)}
+        self.kept = {each for each in self.kept if not is_lost(each)}
         for transaction in self.transactions:
             if transaction.marker is not None and is_lost(transaction.marker.id):
                 transaction.has_lost_outcome = True
 
     def keep_only(self, logs: Logs) -> None:
         """Stops expecting the new batches that a running node has written to a file that was removed or moved under it."""
-        stored = readable_ids(logs)
-        self.expected -= self._acknowledged - self._acknowledged_before_damage - stored
+        self.release((self._acknowledged - self._acknowledged_before_damage - readable_ids(logs)).__contains__)
         self._find_markers(logs)
         for transaction in self.transactions:
             if transaction.marker is None and transaction.outcome is not Outcome.OPEN:
@@ -131,7 +150,7 @@ class Ledger:
         """
         old_offsets = {base_offset for base_offset, _ in readable_ids(logs) & self._acknowledged_before_damage}
         new = self.expected - self._acknowledged_before_damage
-        self.expected -= {(offset, crc) for offset, crc in new if offset in old_offsets and self._written[crc].transaction is not None}
+        self.release(lambda each: each in new and each[0] in old_offsets and self._written[each[1]].transaction is not None)
 
     def forget_aborts(self, marker_offsets: Collection[int]) -> None:
         """Stops checking the transactions whose markers are at these offsets."""
@@ -157,26 +176,46 @@ class Ledger:
         found = (self._written[crc].transaction for offset, crc in sorted(self._acknowledged) if offset == base_offset)
         return [transaction for transaction in found if transaction is not None]
 
-    def missing(self, received: Iterable[Batch]) -> set[BatchId]:
-        return self.expected - {batch.id for batch in received}
+    def missing(self, received: Iterable[Batch], leader: StoredLog) -> set[BatchId]:
+        """Returns what a consumer lacks: the batches in the leader's files, and the expected ones from the leader's start on."""
+        due = {each for each in self.expected if each[0] >= leader.start_offset} | (leader.ids & self._acknowledged)
+        return set(filter(self._survives_compaction, due)) - {batch.id for batch in received}
 
-    def require_all(self, received: Iterable[Batch], when: str) -> None:
+    def require_kept(self, logs: Logs, when: str) -> None:
+        if destroyed := set(filter(self._survives_compaction, self.kept)) - _ids_on_disk(logs):
+            text = f"{when}, no disk has the acknowledged batches at {offsets_of(destroyed)}, which the damage had left readable"
+            raise Violation(text, invariant="no readable record is destroyed")
+
+    def require_all(self, received: Collection[Batch], leader: StoredLog, when: str) -> None:
         """Checks what a `read_uncommitted` consumer has received."""
-        if missing := self.missing(received):
+        if missing := self.missing(received, leader):
             text = f"{when}, a consumer does not receive the acknowledged batches at {offsets_of(missing)}, which were readable on a disk"
-            raise Violation(text, invariant="no readable record disappears")
+            raise Violation(text, invariant="no readable record is hidden")
+        tombstones = self._tombstone_offsets().values()  # The cleaner changes the checksum of a tombstone's batch.
+        if invented := [batch.id for batch in received if batch.crc not in self._written and batch.base_offset not in tombstones]:
+            text = f"{when}, a consumer receives the batches at {offsets_of(invented)}, which no producer has sent"
+            raise Violation(text, invariant="no invented record appears")
+
+    def require_none_deleted(self, received: Collection[Batch], when: str) -> None:
+        """Checks that a consumer has received no value of a deleted key without its tombstone."""
+        offsets = {batch.base_offset for batch in received}
+        keys = {key for key, offset in self._tombstone_offsets().items() if offset not in offsets}
+        if back := [batch.id for batch in received if batch.crc in self._written and self._written[batch.crc].first_record.key in keys]:
+            text = f"{when}, a consumer receives the values at {offsets_of(back)}, but not the tombstones of their keys"
+            raise Violation(text, invariant="no deleted key returns")
 
     def require_none_aborted(self, received: Iterable[Batch], when: str) -> None:
-        """Checks what a `read_committed` consumer has received."""
-        if aborted := [batch.id for batch in received if self._has_outcome(batch.crc, Outcome.ABORTED, Outcome.OPEN)]:
+        """Checks what a `read_committed` consumer has received. It cannot recognize a batch whose producer id is corrupt."""
+        uncommitted = [batch for batch in received if self._has_outcome(batch.crc, Outcome.ABORTED, Outcome.OPEN)]
+        if aborted := [batch.id for batch in uncommitted if any(each.producer_id == batch.producer_id for each in self.transactions)]:
             text = f"{when}, a read_committed consumer receives the batches at {offsets_of(aborted)}, which no producer has committed"
             raise Violation(text, invariant="no aborted record appears")
 
-    def require_all_committed(self, received: Iterable[Batch], when: str) -> None:
+    def require_all_committed(self, received: Iterable[Batch], leader: StoredLog, when: str) -> None:
         """Checks what a `read_committed` consumer has received after all transactions have ended."""
         missing = [
             (base_offset, crc)
-            for base_offset, crc in self.missing(received)
+            for base_offset, crc in self.missing(received, leader)
             if self._written[crc].transaction is None or self._has_outcome(crc, Outcome.COMMITTED)
         ]
         if missing:
@@ -185,13 +224,25 @@ class Ledger:
 
     def _has_outcome(self, crc: int, *outcomes: Outcome) -> bool:
         transaction = self._written[crc].transaction if crc in self._written else None
-        if transaction is None or transaction.outcome not in outcomes:
-            return False
-        return not transaction.has_lost_outcome or (self.has_valid_bounds and transaction.outcome is Outcome.ABORTED)
+        return transaction is not None and transaction.outcome in outcomes and not transaction.has_lost_outcome
+
+    def _survives_compaction(self, batch_id: BatchId) -> bool:
+        _, crc = batch_id
+        written = self._written[crc]
+        is_latest_value = self._latest[written.first_record.key] == crc and written.first_record.value is not None
+        return not self._is_compacted or (is_latest_value and (written.transaction is None or self._has_outcome(crc, Outcome.COMMITTED)))
+
+    def _tombstone_offsets(self) -> dict[bytes | None, int]:
+        records = ((offset, self._written[crc].first_record) for offset, crc in self._acknowledged)
+        return {record.key: offset for offset, record in records if record.value is None}
 
 
 def readable_ids(logs: Logs) -> set[BatchId]:
-    return {batch.id for log in logs.values() for batch in log.batches}
+    return {batch_id for log in logs.values() for batch_id in log.ids}
+
+
+def _ids_on_disk(logs: Logs) -> set[BatchId]:
+    return {batch_id for log in logs.values() for batch_id in log.on_disk}
 
 
 def offsets_of(batch_ids: Iterable[BatchId]) -> str:
@@ -199,8 +250,6 @@ def offsets_of(batch_ids: Iterable[BatchId]) -> str:
     return f"{'offset' if len(offsets) == 1 else 'offsets'} {', '.join(map(str, offsets))}"
 
 
-def _is_proved(transaction: Transaction, logs: Logs) -> bool:
+def _is_proved(transaction: Transaction, logs: Iterable[StoredLog]) -> bool:
     marker = transaction.marker
-    return marker is not None and any(
-        marker.id in log.ids or (marker.producer_id, marker.base_offset) in log.aborted for log in logs.values()
-    )
+    return marker is not None and any(marker.id in log.ids or (marker.producer_id, marker.base_offset) in log.aborted for log in logs)

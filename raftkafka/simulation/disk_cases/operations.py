@@ -74,7 +74,7 @@ class Disks:
 
     def _source(self, damage: Damage) -> Contents:
         """Returns the files among which an operation selects."""
-        if damage.operation in (Operation.RESTORE, Operation.RESTORE_OVER):
+        if damage.operation in (Operation.RESTORE, Operation.RESTORE_OVER, Operation.PUT_BACK):
             return self._backups[damage.node_id]
         return _contents(self._files_of(damage.peer_id or damage.node_id), LOG_DIR)
 
@@ -108,6 +108,8 @@ class Disks:
                 _write_all(files, selected)
             case Operation.RESTORE_OVER | Operation.COPY_OVER_FROM_PEER:
                 _write_all(files, selected)
+            case Operation.PUT_BACK:
+                _write_all(files, {each: data for each, data in selected.items() if each.endswith(".log") and not files.below(each)})
             case Operation.COPY_BESIDE:
                 _write_all(files, {path + SUFFIX + each.removeprefix(path): data for each, data in selected.items()})
                 return attrs.evolve(change, path=path + SUFFIX, former_contents={})

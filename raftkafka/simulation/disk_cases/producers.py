@@ -16,13 +16,14 @@ from raftkafka.simulation.disk_cases.ledger import Ledger, Outcome, Transaction
 from raftkafka.simulation.disk_cases.runtime import wait_until
 from raftkafka.simulation.disk_cases.stored_logs import batch_at
 from raftkafka.simulation.disk_cases.wire import REQUEST_TIMEOUT_MS, RETRIABLE, Wire, error_of
-from raftkafka.storage.record_batch import Record, build_batch
+from raftkafka.storage.record_batch import Record, build_batch, decode_records
 
 TRANSACTION_TIMEOUT_MS = 900_000
 """No transaction times out during a case."""
 PRODUCE_VERSIONS = {1: 11, 2: 12}
 END_TXN_VERSIONS = {1: 3, 2: 5}
 """The API versions, by version of the transaction protocol."""
+KEY_COUNT = 8
 
 
 class ProducerFailed(Exception):
@@ -32,24 +33,33 @@ class ProducerFailed(Exception):
 class Producer:
     """A producer without idempotence. All producers of a case draw their batches from one `rng`."""
 
-    def __init__(self, wire: Wire, ledger: Ledger, rng: random.Random) -> None:
+    def __init__(self, wire: Wire, ledger: Ledger, rng: random.Random, *, is_compacted: bool) -> None:
         self._wire = wire
         self._ledger = ledger
         self._rng = rng
+        self._is_compacted = is_compacted
+        self._deleted_count = 0
+        """The keys are numbers, which are deleted in their order and never written again."""
 
-    def write(self) -> None:
+    def write(self, *, deletes_key: bool = False) -> None:
         """Writes one batch. Raises `ProducerFailed`."""
-        self.send(build_batch(self.next_records()))
+        records = self.next_records()
+        if self._is_compacted:
+            key = b"%d" % (self._deleted_count + (0 if deletes_key else self._rng.randrange(KEY_COUNT)))
+            records = [records[0]._replace(key=key, value=None if deletes_key else records[0].value)]
+            self._deleted_count += deletes_key
+        self.send(build_batch(records))
 
     def next_records(self) -> list[Record]:
+        """Returns records with new keys, which compaction removes only if they are aborted."""
         values = [self._rng.randbytes(self._rng.randint(10, 60)).hex().encode() for _ in range(self._rng.randint(1, 3))]
-        return [Record(offset, self._wire.runtime.now_ms, None, value) for offset, value in enumerate(values)]
+        return [Record(offset, self._wire.runtime.now_ms, value[:12], value[12:]) for offset, value in enumerate(values)]
 
     def send(self, batch: bytes | bytearray, transaction: Transaction | None = None, *, version: int | None = None) -> None:
         """Produces a batch, and enters it into the ledger. Raises `ProducerFailed`."""
         parsed = batch_at(bytes(batch), 0)
         assert parsed is not None
-        self._ledger.sent(parsed, transaction)
+        self._ledger.sent(parsed, transaction, decode_records(batch)[0])
         request = ProduceRequest(
             transactional_id=None if transaction is None else transaction.transactional_id,
             acks=-1,

@@ -1,16 +1,16 @@
-"""The operator, who recovers the cluster after the damage by doing only what `make cluster-status` and docs/operate/storage.md advise.
+"""The operator, who recovers the cluster after the damage by doing only what `make cluster-status` and docs/operate advise.
 
 Each remedy is allowed only for the damage that justifies it. A cluster that needs more fails the check.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Sequence
 
 from raftkafka.raft.consent import RecoveryPlan, plan_recovery, recover
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.disk_cases.admin import UNCLEAN, Admin
-from raftkafka.simulation.disk_cases.cases import TOPICS, Case, Shutdown
+from raftkafka.simulation.disk_cases.cases import TOPIC, TOPICS, Case, Shutdown
 from raftkafka.simulation.disk_cases.operations import Change, Contents, Disks
 from raftkafka.simulation.disk_cases.runtime import LOG_DIR, META_PROPERTIES, METADATA_LOG, wait_until
 from raftkafka.simulation.disk_cases.simulated_files import SimulatedFiles
@@ -33,24 +33,22 @@ class Operator:
         self._disks = disks
         self._say = say
         self._identities: dict[int, bytes] = {}
-        self._topic_ids: Collection[bytes] = ()
         self._restarted: set[int] = set()
 
-    def note_identities(self, topic_ids: Collection[bytes]) -> None:
-        """Remembers the topics, and keeps a copy of each node's `meta.properties`."""
-        self._topic_ids = topic_ids
+    def note_identities(self) -> None:
+        """Keeps a copy of each node's `meta.properties`."""
         self._identities = {node_id: self._runtime.files(node_id).read(META_PROPERTIES) for node_id in self._case.node_ids}
 
     def bring_up(self) -> list[str]:
         """Makes the cluster healthy without giving up a record. Returns the topics that wait for an unclean election instead."""
         for _ in range(MAX_REMEDIES):
-            wait_until(self._runtime, lambda: self._exited() or not self._admin.problem())
+            wait_until(self._runtime, lambda: self._exited() or not self._admin.problem() or self._admin.topics_without_intact_replica())
             if not self._exited() and not self._admin.problem():
                 return []
             if self._start_exited_nodes() or self._restart_offline_replicas():
                 continue
-            if leaderless := self._leaderless_topics():
-                return leaderless
+            if topics := self._admin.topics_without_intact_replica() or self._leaderless_topics():
+                return topics
             if not self._recover_quorum():
                 break
         exits = [f"node {node_id} has exited: {self._runtime.exit_reason(node_id)}" for node_id in self._exited()]
@@ -60,7 +58,7 @@ class Operator:
         """Consents to the loss of records, and returns the elected leader."""
         self._say(f"elect an unclean leader for {topic}-0")
         self._admin.elect(UNCLEAN, topic)
-        wait_until(self._runtime, lambda: self._wire.find_leader(topic))
+        wait_until(self._runtime, lambda: self._wire.find_leader(topic) and topic not in self._admin.topics_without_intact_replica())
         leader = self._wire.find_leader(topic)
         if leader is None:
             raise Violation(f"{topic}-0 has no leader after an unclean election", invariant=INVARIANT)
@@ -70,6 +68,25 @@ class Operator:
         self._say(f"restart node {node_id}")
         self._runtime.stop([node_id], Shutdown.GRACEFUL)
         self._runtime.start([node_id])
+
+    def restore_stray_log(self, node_id: int) -> None:
+        """Deletes the topic while a node is down, and restores it as "Stray logs" in docs/operate/storage.md says."""
+        self._runtime.stop([node_id], Shutdown.GRACEFUL)
+        self._admin.delete(TOPIC)
+        self._runtime.start([node_id])
+        wait_until(self._runtime, lambda: self._stray_files(node_id))
+        self._admin.create(TOPIC, [node_id])
+        files = self._runtime.files(node_id)
+        wait_until(self._runtime, lambda: files.below(f"{LOG_DIR}/{TOPIC}-0/partition.metadata"))
+        self._runtime.stop([node_id], Shutdown.GRACEFUL)
+        for path in self._stray_files(node_id):
+            if (name := path.rpartition("/")[2]) != "partition.metadata":
+                files.move(path, f"{LOG_DIR}/{TOPIC}-0/{name}")
+        self._runtime.start([node_id])
+        self._admin.reassign(self._admin.replicas)
+
+    def _stray_files(self, node_id: int) -> list[str]:
+        return [path for path in self._runtime.files(node_id).below(LOG_DIR) if "-stray/" in path]
 
     def _exited(self) -> list[int]:
         return [node_id for node_id in self._case.node_ids if not self._runtime.is_running(node_id)]
@@ -81,6 +98,8 @@ class Operator:
             if node_id in self._restarted and not (self._restore_identity(node_id) or self._recover_quorum()):
                 return False
         for node_id in self._exited():
+            if self._stray_files(node_id):  # Only a stray log justifies more space than the replica needs.
+                self._runtime.limit_space(node_id, None)
             self._say(f"start node {node_id}, which has exited")
             self._restarted.add(node_id)
             self._runtime.start([node_id])
@@ -152,7 +171,7 @@ class Operator:
     def _has_all_topics(self, plan: RecoveryPlan) -> bool:
         """A case is too short for a snapshot of the metadata, so the creation of each topic must be in the log."""
         entries = plan.voters[plan.source].log.entries
-        return all(any(topic_id in bytes(entry.data) for entry in entries) for topic_id in self._topic_ids)
+        return all(any(topic_id in bytes(entry.data) for entry in entries) for topic_id in self._admin.topic_ids.values())
 
     def _restore_metadata(self, changes: Sequence[Change]) -> None:
         """Restores the backups that the operator has made of the metadata logs just before the damage."""

@@ -19,10 +19,11 @@ from raftkafka.simulation.disk_cases.stored_logs import BatchId, StoredLog, read
 class Replicas:
     """The replicas of both topics of a case."""
 
-    def __init__(self, case: Case, runtime: Runtime) -> None:
-        self.topic_ids: Mapping[str, bytes] = {}
-        self._node_ids = case.replicas
-        self._min_isr = case.min_isr
+    def __init__(self, case: Case, runtime: Runtime, topic_ids: Mapping[str, bytes]) -> None:
+        self.after_damage: Mapping[str, Logs] = {topic: dict.fromkeys(case.node_ids, StoredLog()) for topic in TOPICS}
+        """The logs after the last change to the disks, by topic."""
+        self._case = case
+        self._topic_ids = topic_ids
         self._runtime = runtime
         self._stop_order: dict[int, int] = {}
         """The number of the step at which each stopped node was stopped."""
@@ -34,21 +35,19 @@ class Replicas:
         self._recovery_points: dict[int, dict[str, int]] = {}
         """The end of the fsynced data by topic, for each node that is down after a power failure."""
         self._ever_stored: dict[str, set[BatchId]] = {topic: set() for topic in TOPICS}
-        self._left: dict[str, dict[int, set[BatchId]]] = {topic: {} for topic in TOPICS}
-        """The batches of each replica after the last change to the disks."""
         self._power_loss_offsets: dict[str, int] = {}
         self._first_power_loss_offsets: dict[str, int] = {}
-        self._unnoticed_aborts: dict[int, set[int]] = {node_id: set() for node_id in case.replicas}
+        self._unnoticed_aborts: dict[int, set[int]] = {node_id: set() for node_id in case.node_ids}
 
     def read(self, topic: str) -> Logs:
         """Returns what is readable on each replica, without what it must truncate after a power failure."""
-        return {node_id: self._read(node_id, topic) for node_id in self._node_ids}
+        return {node_id: self._read(node_id, topic) for node_id in self._case.node_ids}
 
     def note_write(self) -> None:
         self._stale.update(self._stop_order)
 
     def note_stop(self, node_ids: Collection[int], shutdown: Shutdown) -> None:
-        if shutdown is Shutdown.GRACEFUL and self._min_isr == 1:
+        if shutdown is Shutdown.GRACEFUL and self._case.min_isr == 1:
             self._ineligible.update(node_ids)
         self._stop_count += 1
         self._stop_order |= {node_id: self._stop_count for node_id in node_ids if node_id not in self._stop_order}
@@ -61,7 +60,7 @@ class Replicas:
             self._ineligible.discard(node_id)
 
     def note_power_failure(self, node_ids: Collection[int]) -> None:
-        for node_id in set(node_ids).intersection(self._node_ids):
+        for node_id in set(node_ids).intersection(self._case.replicas):
             self._recovery_points[node_id] = {topic: recovery_point(self._runtime.files(node_id), topic) for topic in TOPICS}
 
     def note_damage(self, node_id: int) -> None:
@@ -76,9 +75,9 @@ class Replicas:
             fsynced_end_offset = self._recovery_points.get(node_id, {}).get(TOPIC, 0) if node_id in self._damaged else 0
             offsets.update(offset for _, offset in before[TOPIC][node_id].aborted if offset < fsynced_end_offset)
             offsets.difference_update(offset for _, offset in after[TOPIC][node_id].aborted)
+        self.after_damage = after
         for topic in TOPICS:
             self._ever_stored[topic] |= readable_ids(before[topic])
-            self._left[topic] = {node_id: log.ids for node_id, log in after[topic].items()}
             if unprotected := list(filter(self._may_lead_without_comparison, self._recovery_points)):
                 self._power_loss_offsets[topic] = min(self._truncation_offset(node_id, topic) for node_id in unprotected)
                 self._first_power_loss_offsets.setdefault(topic, self._power_loss_offsets[topic])
@@ -98,22 +97,39 @@ class Replicas:
         """Returns the offsets of the abort markers whose index entries a replica has lost after a power failure."""
         return set().union(*self._unnoticed_aborts.values())
 
-    def complete_replica(self, topic: str) -> int | None:
-        """Returns a node that the damage has left with every batch of a topic, if there is one."""
-        return next((node_id for node_id, left in self._left[topic].items() if left >= self._ever_stored[topic]), None)
+    def intact(self, topic: str) -> list[int]:
+        """Returns the nodes that the damage has left with the end of a topic's log, and with every batch from their own start on."""
+        stored = self._ever_stored[topic]
+
+        def is_intact(node_id: int, log: StoredLog) -> bool:
+            lacking = [base_offset for base_offset, _ in stored - log.ids if base_offset >= log.start_offset]
+            return max(stored, default=None) in log.ids and (node_id not in self._damaged or not lacking)
+
+        return [node_id for node_id, log in self.after_damage[topic].items() if is_intact(node_id, log)]
+
+    def keep_only(self, node_ids: Collection[int]) -> None:
+        """Takes the replicas on all other nodes for lost."""
+        self.after_damage = {
+            topic: {node_id: log if node_id in node_ids else StoredLog() for node_id, log in logs.items()}
+            for topic, logs in self.after_damage.items()
+        }
+
+    def note_recovery(self) -> None:
+        """Forgets the batches that the cluster has given up, because new ones reuse their offsets."""
+        self._ever_stored[TOPIC] = readable_ids(self.read(TOPIC))
 
     def may_have_lost_records(self, topic: str) -> bool:
         """Returns whether no replica has some batch any more, or a power failure may have lost it."""
-        is_destroyed = not self._ever_stored[topic] <= set().union(*self._left[topic].values())
+        is_destroyed = not self._ever_stored[topic] <= readable_ids(self.after_damage[topic])
         offset = self.power_loss_offset(topic)
         return is_destroyed or (offset is not None and any(base_offset >= offset for base_offset, _ in self._ever_stored[topic]))
 
     def _read(self, node_id: int, topic: str) -> StoredLog:
-        log = read_log(self._runtime.files(node_id), topic, self.topic_ids[topic])
+        log = read_log(self._runtime.files(node_id), topic, self._topic_ids[topic])
         return log.before(self._truncation_offset(node_id, topic)) if node_id in self._recovery_points else log
 
     def _truncation_offset(self, node_id: int, topic: str) -> int:
-        log = read_log(self._runtime.files(node_id), topic, self.topic_ids[topic])
+        log = read_log(self._runtime.files(node_id), topic, self._topic_ids[topic])
         return log.first_gap(self._recovery_points[node_id][topic])
 
     def _may_lead_without_comparison(self, node_id: int) -> bool:
@@ -123,4 +139,4 @@ class Replicas:
             outlasts = other not in self._stop_order or self._stop_order[other] >= self._stop_order[node_id]
             return outlasts and other not in (*self._damaged, *self._recovery_points, *self._ineligible)
 
-        return node_id not in self._stale and not any(map(stays_eligible, self._node_ids))
+        return node_id not in self._stale and not any(map(stays_eligible, self._case.replicas))

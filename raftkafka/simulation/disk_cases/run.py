@@ -1,10 +1,11 @@
 """Performs the steps of a case, lets the operator recover the cluster, and checks the result.
 
 The checks
-- No acknowledged record that is still readable on some replica's disk disappears without the operator's consent.
-- No aborted record appears to a `read_committed` consumer, and a committed record stays committed.
-- The advised recovery works, and needs no consent while some replica has everything.
-- No mark of damage outlives the damage: in the end, every replica can lead and serves everything, also after a restart.
+- No broker destroys an acknowledged record that the damage has left readable on some disk, and an intact replica keeps its start.
+- If some replica is intact, the cluster recovers without the operator's consent, and serves everything from the leader's start on.
+  Otherwise it serves what the leader can read, before and after the consent.
+- No aborted, deleted or invented record appears, and a committed record stays committed.
+- No mark of damage outlives the damage: in the end, every replica can lead and passes these checks, also after a restart.
 """
 
 from __future__ import annotations
@@ -19,19 +20,21 @@ from raftkafka.simulation.disk_cases.cases import (
     TOPIC,
     TOPICS,
     TRANSACTION_STATE,
+    Action,
     Backup,
     Case,
     Damage,
     EndTransaction,
     MoveLeader,
-    Read,
+    Operation,
+    Reassign,
+    RestoreStrayLog,
     Shutdown,
     Start,
     Step,
     Stop,
     Undo,
     Wait,
-    WaitUntilHealthy,
     Write,
 )
 from raftkafka.simulation.disk_cases.consumer import Consumer, Reading
@@ -51,6 +54,13 @@ GLANCE_MS = 1_000
 """How long a consumer retries while the cluster has not recovered."""
 MAX_PRODUCER_STARTS = 12
 """More than the producer epochs of any case."""
+MAX_CONSENTS = 6
+"""Each topic may need one for the end of its log, one for its holes, and one for corruption that a later read finds."""
+THROTTLE_BYTES_PER_SECOND = 2_000
+RETENTION_WAIT_MS = 1_500
+SPARE_BYTES = 400
+"""The free space of a nearly full disk. It is less than half a segment."""
+CORRUPTIONS = (Operation.FLIP_BIT, Operation.FLIP_HEADER_BIT, Operation.ZERO_HEADER, Operation.ZERO_BLOCK)
 
 
 class CaseRun:
@@ -59,68 +69,63 @@ class CaseRun:
     def __init__(self, case: Case, runtime: Runtime) -> None:
         self.case = case
         self.story = [f"The case has {case}:"]
-        self.ledger = Ledger()
+        self.ledger = Ledger(is_compacted=case.is_compacted)
         self.consents: list[str] = []
         self._runtime = runtime
         self._wire = Wire(runtime, case.node_ids)
         self._admin = Admin(self._wire, case)
         self._disks = Disks(runtime.files)
         self._operator = Operator(case, self._wire, self._admin, self._disks, say=self._say)
-        self._producer = Producer(self._wire, self.ledger, random.Random(f"{case.seed}/records"))
+        self._producer = Producer(self._wire, self.ledger, random.Random(f"{case.seed}/records"), is_compacted=case.is_compacted)
         self._transactional = [
             TransactionalProducer(self._wire, self.ledger, self._producer, transactional_id=f"producer-{number}", version=version)
             for number, version in enumerate(case.transaction_versions)
         ]
-        self._replicas = Replicas(case, runtime)
+        self._replicas = Replicas(case, runtime, self._admin.topic_ids)
         self._running_with_damage: set[int] = set()
         """The nodes whose files were changed under their current process, which need not have noticed that."""
-        self._has_damaged_running_node = False
+        self._silently_damaged: set[int] = set()
+        """The nodes with damage that a start does not find, or that were running."""
 
     def run(self) -> None:
         """Runs the whole case. Raises `Violation`."""
         self.perform_steps()
-        self.consent(self.bring_up())
         self.check()
 
     def perform_steps(self) -> None:
         """Starts the cluster, and performs the steps up to the operator's recovery."""
         self._runtime.start(self.case.node_ids)
-        self._replicas.topic_ids = self._admin.create_topics()
-        self._operator.note_identities(self._replicas.topic_ids.values())
+        for topic in TOPICS:
+            self._admin.create(topic, self.case.replicas)
+        self._admin.require_health("at the first start")
+        self._operator.note_identities()
         for step in self.case.steps:
             try:
                 self._perform(step)
             except ProducerFailed as failure:
                 raise Violation(f"before the damage, {failure}", invariant="progress") from None
+        self._release_unavoidable_losses()
 
     def bring_up(self) -> list[str]:
-        """Recovers the cluster as far as that needs no consent. Returns the topics that are still without a leader."""
-        if (offset := self._replicas.power_loss_offset()) is not None:
-            self.ledger.forgive(lambda batch_id: batch_id[0] >= offset)
-        self.ledger.forget_aborts(self._replicas.unnoticed_aborts())
+        """Recovers the cluster as far as that needs no consent. Returns the topics that wait for it."""
         return self._operator.bring_up()
 
-    def consent(self, topics: Collection[str]) -> None:
-        """Elects unclean leaders. Only the records that the new leader lacks before its last one may then disappear."""
-        for topic in topics:
-            if (node_id := self._replicas.complete_replica(topic)) is not None:
-                text = f"{topic}-0 has no leader, although the replica on node {node_id} has every record"
-                raise Violation(text, invariant=MARK_IS_GONE if Undo() in self.case.steps else RECOVERY_WORKS)
-            logs = self._replicas.read(topic)
-            leader = self._operator.elect_unclean(topic)
-            self.consents.append(topic)
-            if topic == TOPIC:
-                self._forgive_gaps_in(logs[leader])
-        if topics and (leaderless := self._operator.bring_up()):
-            raise Violation(f"{leaderless[0]}-0 has no leader, although the operator has consented", invariant=RECOVERY_WORKS)
+    def recover(self) -> None:
+        """Recovers the cluster, and accepts a loss where no replica is intact."""
+        while topics := self.bring_up():
+            if len(self.consents) >= MAX_CONSENTS:
+                raise Violation(f"{topics[0]}-0 still waits for the operator, who has consented", invariant=RECOVERY_WORKS)
+            self._consent(topics[0])
 
     def check(self) -> None:
         """Checks what the recovered cluster serves at first, after the producers have continued, and after a restart."""
+        self.recover()
         self._restart_if_damage_is_unnoticed()
-        self.ledger.has_valid_bounds = self._has_valid_bounds()
         if self._may_have_lost(TRANSACTION_STATE):
             self.ledger.forget_open_transactions()
         self._check_reads("after the recovery", has_open_transactions=True)
+        for node_id in self.case.node_ids:
+            self._runtime.limit_space(node_id, None)
         self._continue_producers()
         self._check_reads("after the producers have continued")
         self._check_every_replica()
@@ -129,6 +134,9 @@ class CaseRun:
         self._wire.find_leader(TOPIC)
         return Consumer(wire=self._wire, reads_committed=reads_committed, fetch_bytes=self.case.fetch_bytes, patience_ms=patience_ms).read()
 
+    def has_leader(self) -> bool:
+        return self._wire.find_leader(TOPIC) is not None
+
     # The steps
 
     def _perform(self, step: Step) -> None:
@@ -136,12 +144,16 @@ class CaseRun:
         match step:
             case Write():
                 for _ in range(step.batch_count):
-                    (self._producer if step.producer is None else self._transactional[step.producer]).write()
+                    if step.producer is None:
+                        self._producer.write(deletes_key=step.deletes_keys)
+                    else:
+                        self._transactional[step.producer].write()
                 self._replicas.note_write()
             case EndTransaction():
                 self._transactional[step.producer].end(commits=step.commits)
             case MoveLeader():
                 self._admin.move_leader(step.node_id)
+                self._admin.require_health(f"after node {step.node_id} became the leader")
             case Backup():
                 for node_id in self.case.node_ids:
                     self._disks.back_up(node_id, step.share)
@@ -152,16 +164,45 @@ class CaseRun:
                 self._replicas.note_start(step.node_ids)
             case Wait():
                 self._runtime.sleep(step.duration_ms)
-            case WaitUntilHealthy():
-                self._admin.require_health("before the damage")
             case Damage():
                 self._change_disks(lambda: self._damage(step))
-            case Read():
-                self.read(reads_committed=False, patience_ms=GLANCE_MS)
             case Undo():
-                self._change_disks(self._undo)
+                self._change_disks(lambda: self._undo(step.node_ids))
+            case Reassign():
+                self._admin.reassign(step.node_ids)
+            case RestoreStrayLog():
+                self._operator.restore_stray_log(step.node_id)
+            case Action():
+                self._act(step)
             case _:
                 assert_never(step)
+
+    def _act(self, action: Action) -> None:
+        match action:
+            case Action.WAIT_UNTIL_HEALTHY:
+                self._admin.require_health("before the damage")
+            case Action.READ:
+                self.read(reads_committed=False, patience_ms=GLANCE_MS)
+            case Action.THROTTLE:
+                self._admin.configure("follower.replication.throttled.rate", THROTTLE_BYTES_PER_SECOND)
+                self._admin.configure("follower.replication.throttled.replicas", "*", topic=TOPIC)
+            case Action.EXPIRE:
+                self._change_disks(self._expire)
+            case Action.FILL_DISKS:
+                logs = self._replicas.read(TOPIC)
+                sizes = {batch.id: batch.size_bytes for log in logs.values() for batch in log.batches}
+                for node_id, log in logs.items():
+                    self._runtime.limit_space(node_id, SPARE_BYTES + sum(sizes[each] for each in sizes.keys() - log.ids))
+            case Action.RECOVER:
+                self.recover()
+                self._replicas.note_recovery()
+            case _:
+                assert_never(action)
+
+    def _expire(self) -> None:
+        for retention_bytes in (2 * self.case.segment_bytes, -1):
+            self._admin.configure("retention.bytes", retention_bytes, topic=TOPIC)
+            self._runtime.sleep(RETENTION_WAIT_MS)
 
     def _stop(self, step: Stop) -> None:
         self._replicas.note_stop(step.node_ids, step.shutdown)
@@ -182,10 +223,11 @@ class CaseRun:
             self._replicas.note_damage(damage.node_id)
             if self._runtime.is_running(damage.node_id):
                 self._running_with_damage.add(damage.node_id)
-                self._has_damaged_running_node = True
+            if self._runtime.is_running(damage.node_id) or damage.operation in CORRUPTIONS:
+                self._silently_damaged.add(damage.node_id)
 
-    def _undo(self) -> None:
-        self._disks.undo(self._disks.changes)
+    def _undo(self, node_ids: Collection[int]) -> None:
+        self._disks.undo([change for change in self._disks.changes if change.node_id in node_ids])
         self._replicas.note_undo()
 
     def _change_disks(self, change: Callable[[], None]) -> None:
@@ -196,23 +238,45 @@ class CaseRun:
         self.ledger.damaged(before=before[TOPIC], after=after[TOPIC])
         self._replicas.note_change(before=before, after=after)
 
-    def _forgive_gaps_in(self, elected: StoredLog) -> None:
-        """The election must pick the best log, so a batch beyond the end of the elected one stays expected."""
-        end_offset = max((batch.end_offset for batch in elected.batches), default=0)
-        kept = elected.ids
-        self.ledger.forgive(lambda batch_id: batch_id[0] < end_offset and batch_id not in kept)
+    # The recovery
+
+    def _release_unavoidable_losses(self) -> None:
+        """Accepts what a power failure loses, and what a reassignment deletes before any broker can know of the damage."""
+        if (offset := self._replicas.power_loss_offset()) is not None:
+            self.ledger.release(lambda batch_id: batch_id[0] >= offset)
+        self.ledger.forget_aborts(self._replicas.unnoticed_aborts())
+        if self._is_reassigned() and self._silently_damaged.intersection(self._admin.replicas):
+            before = self._replicas.after_damage[TOPIC]
+            self._replicas.keep_only(self._admin.replicas)
+            self.ledger.damaged(before=before, after=self._replicas.after_damage[TOPIC])
+
+    def _consent(self, topic: str) -> None:
+        """Checks that no replica is intact and that a damaged leader serves what it can, and then runs an unclean election."""
+        if intact := self._replicas.intact(topic):
+            text = f"{topic}-0 waits for an unclean election, although the replica on node {intact[0]} was intact"
+            raise Violation(text, invariant=RECOVERY_WORKS)
+        logs, after_damage = self._replicas.read(topic), self._replicas.after_damage[topic]
+        if topic == TOPIC and (leader := self._wire.find_leader(topic)) is not None:
+            self.ledger.accept_loss(logs[leader], after_damage=after_damage[leader])
+            self._check_served("before the consent", patience_ms=GLANCE_MS)
+        leader = self._operator.elect_unclean(topic)
+        self.consents.append(topic)
+        if topic == TOPIC:
+            self.ledger.accept_loss(logs[leader], after_damage=after_damage[leader])
+        else:
+            self.ledger.forget_open_transactions()
 
     def _restart_if_damage_is_unnoticed(self) -> None:
         """Restarts the nodes that were damaged while they ran, if a consumer does not get everything."""
         if self._running_with_damage:
             reading = self.read(reads_committed=False, patience_ms=GLANCE_MS)
-            if reading.stuck or self.ledger.missing(reading.batches):
+            if reading.stuck or self.ledger.missing(reading.batches, self._leader_log()):
                 self._restart_damaged_processes()
 
     def _restart_damaged_processes(self) -> None:
         for node_id in sorted(self._running_with_damage):
             self._operator.restart(node_id)
-            self.consent(self._operator.bring_up())
+            self.recover()
         self._running_with_damage.clear()
 
     # After the recovery
@@ -270,29 +334,51 @@ class CaseRun:
         self._restart_damaged_processes()
         self._perform(Stop(node_ids=self.case.node_ids, shutdown=Shutdown.GRACEFUL))
         self._perform(Start(node_ids=self.case.node_ids))
-        self._admin.require_health("after a restart of the recovered cluster", invariant=MARK_IS_GONE)
-        for node_id in self.case.replicas:
+        self.recover()
+        for node_id in self._admin.replicas:
             self._say(f"make node {node_id} the leader")
             self._admin.move_leader(node_id, invariant=MARK_IS_GONE)
             self._check_reads(f"when node {node_id} leads after a restart")
+        logs = self._replicas.read(TOPIC)
+        for node_id in set(self._replicas.intact(TOPIC)).intersection(self._admin.replicas):
+            start_offset, expected = logs[node_id].start_offset, self._replicas.after_damage[TOPIC][node_id].start_offset
+            if start_offset != expected and not self.case.has_power_failure:
+                text = f"the intact replica on node {node_id} started at offset {expected}, and now starts at {start_offset}"
+                raise Violation(text, invariant="an intact replica keeps its start")
 
     def _check_reads(self, when: str, *, has_open_transactions: bool = False) -> None:
-        everything = self.read(reads_committed=False, patience_ms=self._runtime.patience_ms)
-        self.ledger.require_all(everything.batches, when)
-        committed = self.read(reads_committed=True, patience_ms=self._runtime.patience_ms)
-        self.ledger.require_none_aborted(committed.batches, when)
+        """Lets the leaders find their corrupt batches, recovers from those too, and checks the disks and both kinds of consumer."""
+        self.recover()
+        for _ in self.case.node_ids:
+            reading = self.read(reads_committed=False, patience_ms=GLANCE_MS)
+            if not reading.stuck and not self._admin.problem():
+                break
+            self.recover()
+        logs = self._replicas.read(TOPIC)
+        if self._is_reassigned():  # A reassignment may remove the only replica that has the oldest segments.
+            self.ledger.release(lambda batch_id: all(batch_id[0] < logs[node_id].start_offset for node_id in self._admin.replicas))
+        self.ledger.require_kept(logs, when)
+        everything, committed = self._check_served(when, patience_ms=self._runtime.patience_ms)
         for offset, reason in (everything.stuck | committed.stuck).items():
             raise Violation(f"{when}, a consumer is stuck at offset {offset}, where it gets {reason}", invariant=RECOVERY_WORKS)
+        if self._replicas.intact(TOPIC):
+            self.ledger.require_none_deleted(everything.batches, when)
         if not has_open_transactions:
-            self.ledger.require_all_committed(committed.batches, when)
+            self.ledger.require_all_committed(committed.batches, self._leader_log(), when)
 
-    def _has_valid_bounds(self) -> bool:
-        """Returns whether the operator has only changed files inside the partition of stopped nodes, and has accepted no loss."""
-        steps = self.case.steps
-        has_lost_power = any(isinstance(step, Stop) and step.shutdown is Shutdown.POWER_FAILURE for step in steps)
-        damages = [step for step in steps if isinstance(step, Damage)]
-        is_inside = all(damage.topic == TOPIC and damage.place.is_in_partition for damage in damages)
-        return is_inside and not (has_lost_power or self._has_damaged_running_node or self.consents)
+    def _check_served(self, when: str, *, patience_ms: int) -> tuple[Reading, Reading]:
+        """Checks and returns what a `read_uncommitted` and a `read_committed` consumer get, if they seek wherever they are stuck."""
+        everything = self.read(reads_committed=False, patience_ms=patience_ms)
+        self.ledger.require_all(everything.batches, self._leader_log(), when)
+        committed = self.read(reads_committed=True, patience_ms=patience_ms)
+        self.ledger.require_none_aborted([*committed.batches, *committed.corrupt], when)
+        return everything, committed
+
+    def _leader_log(self) -> StoredLog:
+        return self._replicas.read(TOPIC).get(self._wire.find_leader(TOPIC) or 0, StoredLog())
+
+    def _is_reassigned(self) -> bool:
+        return any(isinstance(step, Reassign) for step in self.case.steps)
 
     def _may_have_lost(self, topic: str) -> bool:
         return topic in self.consents or self._replicas.may_have_lost_records(topic)

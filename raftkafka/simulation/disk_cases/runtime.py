@@ -29,7 +29,7 @@ class Files(Protocol):
         """Removes a file or a directory, if it exists."""
 
     def move(self, path: str, new_path: str) -> None:
-        """Renames a file or a directory to a path that does not exist. Creates the missing directories."""
+        """Renames a file or a directory. It replaces a file, but no directory. Creates the missing directories."""
 
 
 class Runtime(Protocol):
@@ -57,6 +57,9 @@ class Runtime(Protocol):
         """Returns the last error of a node that has exited by itself."""
 
     def sleep(self, duration_ms: int) -> None: ...
+
+    def limit_space(self, node_id: int, free_bytes: int | None) -> None:
+        """Lets the segments of the topic grow by only this much on a node, stray logs included. None removes the limit."""
 
     def exchange(self, node_id: int, frame: bytes, *, timeout_ms: int) -> bytes | None:
         """Sends a request to a broker. Returns the response without its length, or None if there is none in time."""

@@ -13,7 +13,7 @@ from raftkafka.simulation.disk_cases.cases import Case, Shutdown
 from raftkafka.simulation.disk_cases.draw import draw_case
 from raftkafka.simulation.disk_cases.run import CaseRun
 from raftkafka.simulation.disk_cases.runtime import LOG_DIR, META_PROPERTIES, METADATA_LOG
-from raftkafka.simulation.disk_cases.simulated_files import SimulatedFiles
+from raftkafka.simulation.disk_cases.simulated_files import SimulatedFiles, SmallDisk
 from raftkafka.simulation.events import US_PER_MS, Promise
 from raftkafka.simulation.machine import Machine
 from raftkafka.simulation.network import Side
@@ -61,6 +61,7 @@ class SimulatedRuntime:
         self._has_started: set[int] = set()
         self._cluster_id = cluster.cluster_id
         for machine in self.world.machines.values():
+            machine.disk = SmallDisk()
             machine.failing_disk_faults = 1  # A node may exit because of its files. The case decides whether that is a violation.
 
     @property
@@ -101,6 +102,11 @@ class SimulatedRuntime:
 
     def sleep(self, duration_ms: int) -> None:
         self.world.run_for(duration_ms)
+
+    def limit_space(self, node_id: int, free_bytes: int | None) -> None:
+        disk = self._machine(node_id).disk
+        assert isinstance(disk, SmallDisk)
+        disk.limit_bytes = None if free_bytes is None else disk.used_bytes() + free_bytes
 
     def exchange(self, node_id: int, frame: bytes, *, timeout_ms: int) -> bytes | None:
         side = self._awaited = self._sides.get(node_id) or self._connect(node_id, timeout_ms)

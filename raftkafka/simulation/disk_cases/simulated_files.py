@@ -5,6 +5,25 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from raftkafka.simulation.disk import SimDisk
+from raftkafka.simulation.disk_cases.cases import TOPIC
+from raftkafka.simulation.disk_cases.runtime import LOG_DIR
+
+
+class SmallDisk(SimDisk):
+    """A disk on which the topic's segments and their copies may need only `limit_bytes`. A deletion frees space."""
+
+    limit_bytes: int | None = None
+
+    def used_bytes(self) -> int:
+        return sum(len(self.stored_bytes(path)) for path in SimulatedFiles(self).below(LOG_DIR) if _is_segment(path))
+
+    def take_space(self, path: str, size_bytes: int) -> None:
+        self.capacity_bytes = max(self.limit_bytes - self.used_bytes(), 0) if self.limit_bytes is not None and _is_segment(path) else None
+        super().take_space(path, size_bytes)
+
+
+def _is_segment(path: str) -> bool:
+    return path.startswith(f"{LOG_DIR}/{TOPIC}-0") and ".log" in path
 
 
 class SimulatedFiles:

@@ -1,6 +1,6 @@
 """Reads a partition's files without the broker's code, to decide independently which batches are still readable.
 
-A batch is *readable* if its checksum is correct, and it is anywhere in a segment of the partition's directory, even behind corrupt bytes.
+A batch is *readable* if its checksum is correct, and it is anywhere in a segment, even behind corrupt bytes.
 
 Sources: Apache Kafka's record batch format (magic 2), and its formats of `.txnindex`, `partition.metadata` and the offset checkpoints.
 """
@@ -8,9 +8,12 @@ Sources: Apache Kafka's record batch format (magic 2), and its formats of `.txni
 from __future__ import annotations
 
 import base64
+import math
 import re
 import struct
 from collections.abc import Iterator
+from itertools import pairwise
+from pathlib import Path
 
 import attrs
 from crc32c import crc32c
@@ -25,7 +28,6 @@ _CONTROL_FLAG = 0x20
 _CONTROL_TYPE_POSITION = HEADER.size + 8
 """The position of the lower byte of a marker's type. Five fields of one byte and the key's version precede the type."""
 _ABORTED_TRANSACTION = struct.Struct(">hqqqq")
-_SEGMENT_NAME = re.compile(r"\d{20}\.log")
 _PARTITION_METADATA = re.compile(rb"version: 0\ntopic_id: ([\w-]{22})\n?")
 
 BatchId = tuple[int, int]
@@ -43,6 +45,7 @@ class Batch:
     crc: int
     producer_id: int
     commits: bool | None
+    is_empty: bool = False
 
     @property
     def id(self) -> BatchId:
@@ -56,19 +59,16 @@ class StoredLog:
     start_offset: int = 0
     batches: tuple[Batch, ...] = ()
     aborted: frozenset[tuple[int, int]] = frozenset()
+    on_disk: frozenset[BatchId] = frozenset()
+    """Also has the batches that no broker serves: those in stray logs, and those that a later segment hides."""
 
     @property
     def ids(self) -> set[BatchId]:
-        return {batch.id for batch in self.batches}
+        return {batch.id for batch in self.batches if not batch.is_empty}
 
     def first_gap(self, offset: int) -> int:
-        """Returns the first offset from `offset` on that no readable batch has. Offsets before the first segment do not count.
-
-        If segments overlap, the result is `offset` itself, because they look like a truncation that a power failure has undone.
-        """
+        """Returns the first offset from `offset` on that no readable batch has. Offsets before the first segment do not count."""
         offset = max(offset, self.start_offset)
-        if len(self.ids) < len(self.batches):
-            return offset
         for batch in self.batches:
             if batch.base_offset <= offset < batch.end_offset:
                 offset = batch.end_offset
@@ -80,13 +80,15 @@ class StoredLog:
         return attrs.evolve(self, batches=batches, aborted=frozenset(each for each in self.aborted if each[1] < end_offset))
 
 
-def batch_at(data: bytes, position: int) -> Batch | None:
+def batch_at(data: bytes, position: int, *, verifies_checksum: bool = True) -> Batch | None:
     """Returns the batch that starts at a position, or None if it is incomplete or corrupt."""
     if position + HEADER.size > len(data):
         return None
-    base_offset, length, _, magic, crc, attributes, last_offset_delta, _, _, producer_id, *_ = HEADER.unpack_from(data, position)
+    base_offset, length, _, magic, crc, attributes, last_offset_delta, _, _, producer_id, *_, count = HEADER.unpack_from(data, position)
     end = position + LENGTH_END + length
-    if magic != 2 or not position + HEADER.size <= end <= len(data) or crc32c(data[position + CHECKSUM_START : end]) != crc:
+    if magic != 2 or not position + HEADER.size <= end <= len(data):
+        return None
+    if verifies_checksum and crc32c(data[position + CHECKSUM_START : end]) != crc:
         return None
     return Batch(
         position=position,
@@ -95,7 +97,8 @@ def batch_at(data: bytes, position: int) -> Batch | None:
         end_offset=base_offset + last_offset_delta + 1,
         crc=crc,
         producer_id=producer_id,
-        commits=data[position + _CONTROL_TYPE_POSITION] == 1 if attributes & _CONTROL_FLAG else None,
+        commits=data.startswith(b"\1", position + _CONTROL_TYPE_POSITION) if attributes & _CONTROL_FLAG and count else None,
+        is_empty=count == 0,
     )
 
 
@@ -112,15 +115,19 @@ def readable_batches(data: bytes) -> Iterator[Batch]:
 def read_log(files: Files, topic: str, topic_id: bytes) -> StoredLog:
     """Reads a node's replica of a topic. It is empty if its directory may belong to an earlier topic with the same name."""
     directory = f"{LOG_DIR}/{topic}-0"
+    paths = [path for path in files.below(LOG_DIR) if re.fullmatch(rf"{directory}(\.[^/]+-stray)?/\d{{20}}\.log", path)]
+    segments = {path: list(readable_batches(files.read(path))) for path in paths}
+    on_disk = frozenset(batch.id for batches in segments.values() for batch in batches)
     contents = {path.removeprefix(f"{directory}/"): files.read(path) for path in files.below(directory)}
     named = _PARTITION_METADATA.fullmatch(contents.get("partition.metadata", b""))
     if not (base64.urlsafe_b64decode(named[1] + b"==") == topic_id if named else _is_recorded(files, topic, topic_id)):
-        return StoredLog()
-    segments = [name for name in contents if _SEGMENT_NAME.fullmatch(name)]
-    batches = [batch for name in segments for batch in readable_batches(contents[name])]
+        return StoredLog(on_disk=on_disk)
+    own = {int(Path(path).stem): batches for path, batches in segments.items() if path.startswith(f"{directory}/")}
+    batches = [batch for start, end in pairwise([*own, math.inf]) for batch in own[int(start)] if batch.base_offset < end]
     return StoredLog(
-        start_offset=int(segments[0].removesuffix(".log")) if segments else 0,
+        start_offset=min(own, default=0),
         batches=tuple(sorted(batches, key=lambda batch: batch.base_offset)),
+        on_disk=on_disk,
         aborted=frozenset(each for name, data in contents.items() if name.endswith(".txnindex") for each in _aborted_transactions(data)),
     )
 

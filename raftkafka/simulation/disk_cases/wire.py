@@ -14,7 +14,7 @@ from raftkafka.simulation.client import VERSIONS as SIMULATOR_VERSIONS
 from raftkafka.simulation.disk_cases.cases import TOPICS
 from raftkafka.simulation.disk_cases.runtime import Runtime, wait_until
 
-VERSIONS: Mapping[int, int] = {**SIMULATOR_VERSIONS, ApiKey.DESCRIBE_PRODUCERS: 0, ApiKey.WRITE_TXN_MARKERS: 1}
+VERSIONS: Mapping[int, int] = {**SIMULATOR_VERSIONS, ApiKey.DESCRIBE_PRODUCERS: 0, ApiKey.WRITE_TXN_MARKERS: 1, ApiKey.DESCRIBE_FAILURES: 0}
 REQUEST_TIMEOUT_MS = 5_000
 METADATA_TIMEOUT_MS = 1_000
 RETRIABLE = frozenset(

@@ -8,29 +8,19 @@ data of `contents.py`. Later releases write version 2, which adds the data that 
 from __future__ import annotations
 
 import json
-import tarfile
 from pathlib import Path
 
 import pytest
 
-from tests.cluster.real_cluster import RealCluster
 from tests.released import contents, unfinished, version2
 from tests.released.contents import differences
+from tests.released.releases import unpacked
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
 HERE = Path(__file__).parent
 ARCHIVES = sorted([*HERE.glob("*/stopped.tar.xz"), *HERE.glob("*/killed.tar.xz")])
-DESCRIBE = {"0.1.0": contents.describe, **dict.fromkeys(("0.2.0", "0.3.0", "0.4.0", "0.5.0"), version2.describe)}
-
-
-def unpacked(archive: Path, home: Path) -> RealCluster:
-    with tarfile.open(archive) as tar:
-        tar.extractall(home, filter="data")
-    (home / "released").rename(home / "test")
-    for properties in (home / "test").glob("node*/server.properties"):
-        properties.write_text(properties.read_text().replace("@HOME@/released", str(home / "test")))
-    return RealCluster.of_folder(home)
+DESCRIBE = {"0.1.0": contents.describe, **dict.fromkeys(("0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"), version2.describe)}
 
 
 @pytest.mark.parametrize("archive", ARCHIVES, ids=lambda archive: f"{archive.parent.name}-{archive.name.partition('.')[0]}")

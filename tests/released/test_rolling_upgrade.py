@@ -3,10 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import io
-import subprocess
-import sys
-import tarfile
 from collections.abc import Callable
 from pathlib import Path
 
@@ -23,35 +19,17 @@ from jepsen_like.history import read_history
 from raftkafka.cluster.waiting import wait_until
 from tests.cluster.real_cluster import RealCluster
 from tests.cluster.workload import Load
+from tests.released.releases import checkout, running_from
 
 STEADY = WorkloadSettings(workers=2, steady_records_per_s=300)
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
-REPOSITORY = Path(__file__).parents[2]
-RELEASES = {"0.1.0": "dea369a", "0.2.0": "9f1aef9", "0.3.0": "cf6fc08", "0.4.0": "99e4e3bd", "0.5.0": "82f3e50b"}
-"""The commit of each release."""
-
-
-def checkout(commit: str, target: Path) -> Path:
-    """Extracts the source code of a commit into `target`. Skips the test if the clone does not have the commit."""
-    done = subprocess.run(
-        ["git", "archive", commit, "raftkafka", "cluster", "jepsen_like"], cwd=REPOSITORY, capture_output=True, check=False
-    )
-    if done.returncode:
-        pytest.skip(f"this clone does not have commit {commit}: {done.stderr.decode().strip()}")
-    with tarfile.open(fileobj=io.BytesIO(done.stdout)) as tar:
-        tar.extractall(target, filter="data")
-    return target
-
 
 def start_release(cluster: RealCluster, release: str, directory: Path) -> None:
     """Starts the cluster with the code of a release. A node that restarts afterwards runs this checkout."""
-    source = checkout(RELEASES[release], directory)
-    in_source = ["sh", "-c", 'cd "$0" && exec "$@"', str(source)]
-    cluster.nodes.foreign_command = lambda path: [*in_source, sys.executable, "-m", "raftkafka.cli.main", "broker", str(path)]
-    cluster.up()
-    cluster.nodes.foreign_command = None
+    with running_from(checkout(release, directory), cluster):
+        cluster.up()
 
 
 def upgrade(cluster: RealCluster, wait_for_progress: Callable[[], None]) -> None:
@@ -93,7 +71,9 @@ def test_an_upgrade_from_version_1_under_a_producer_and_a_group_loses_nothing(tm
         cluster.close()
 
 
-@pytest.mark.parametrize("release", [*(pytest.param(each, marks=pytest.mark.long) for each in ("0.2.0", "0.3.0", "0.4.0")), "0.5.0"])
+@pytest.mark.parametrize(
+    "release", [*(pytest.param(each, marks=pytest.mark.long) for each in ("0.2.0", "0.3.0", "0.4.0", "0.5.0")), "0.6.0"]
+)
 def test_an_upgrade_from_version_2_under_transactions_and_all_kinds_of_group_loses_nothing(release: str, tmp_path: Path) -> None:
     """The transactional clients use librdkafka, and thus the original protocol, in which many transactions share a producer epoch."""
     cluster = RealCluster(tmp_path / "home")

@@ -109,7 +109,8 @@ def test_report_names_the_damaged_replicas_of_the_current_process(layout: Cluste
     assert damaged_replicas_report(node) == ""
 
     log(*(f"log-incomplete topic=a partition={index} reason='the log is missing'" for index in (0, 0, 1, 2, 3, 4, 10)))
-    log("log-patched topic=b partition=0 offsets=3-4 source=2")
+    log("log-truncated partition=b-0 offset=3 removed=2 below_high_watermark=True reason=damaged")
+    log("log-truncated partition=b-1 offset=3 removed=2 below_high_watermark=True reason=damaged-epoch")
     log("log-marked-stray directory='/a b/c-1.d-2' new_name='/a b/c-1.d-2.weiZ-_WV-stray' why='the log is damaged'")
     expected = "incomplete or recreated: a-0, a-1, a-2, a-3, a-4 and 1 more; repaired from another replica: b-0; "
     expected += "set aside as a stray log: c-1.d-2. See"

@@ -8,7 +8,6 @@ from __future__ import annotations
 import json
 import shutil
 import subprocess
-import sys
 from collections.abc import Callable
 from pathlib import Path
 
@@ -106,7 +105,7 @@ def flip_bit_in(segment: Path, value: bytes) -> None:
         file.write(bytes([value[0] ^ 1]))
 
 
-def test_running_leader_fetches_a_corrupt_batch_from_a_follower(own_cluster: Start) -> None:
+def test_running_leader_with_a_corrupt_batch_hands_over_and_fetches_again(own_cluster: Start) -> None:
     cluster = own_cluster()
     cluster.create_topic("t", replicas=3)
     produce(cluster, "t", VALUES)
@@ -117,8 +116,8 @@ def test_running_leader_fetches_a_corrupt_batch_from_a_follower(own_cluster: Sta
         file.write(bytes(HEADER_SIZE))
 
     assert consume(cluster, "t", len(VALUES)) == VALUES
+    wait_until(lambda: segment.read_bytes() == original, what="the repair")
     cluster.wait_healed()
-    assert segment.read_bytes() == original
     assert "repaired from another replica: t-0" in status_of(cluster.layout).text
 
 
@@ -151,28 +150,27 @@ def test_replica_whose_directory_was_moved_away_fetches_everything_again(own_clu
     assert segment.read_bytes() == (tmp_path / "moved" / segment.name).read_bytes()
 
 
-def test_status_names_the_stopped_replica_that_can_fill_a_hole(own_cluster: Start) -> None:
+def test_status_names_the_stopped_replica_that_may_have_the_records_of_a_hole(own_cluster: Start) -> None:
     cluster = own_cluster()
     leader, follower = with_stale_follower(cluster)
     with segment_of(cluster, leader, "t").open("r+b") as file:
         file.write(bytes(HEADER_SIZE))
     cluster.start(leader)
-    wait_until(lambda: f"It fetches those records when node {follower} returns." in status_of(cluster.layout).text, what="the status")
+    wait_until(lambda: f"Start node {follower}, which may have those records." in status_of(cluster.layout).text, what="the status")
     assert not json.loads(status_of(cluster.layout).line)["well"]
     cluster.start(follower)
     assert consume(cluster, "t", len(VALUES)) == VALUES
 
 
-def test_consumers_skip_a_hole_when_the_stopped_replica_is_unregistered(own_cluster: Start) -> None:
+def test_consumers_skip_a_hole_after_the_advised_election(own_cluster: Start) -> None:
     cluster = own_cluster()
-    leader, follower = with_stale_follower(cluster)
+    leader, _ = with_stale_follower(cluster)
     segment = segment_of(cluster, leader, "t")
     (_, first), *_ = batches(segment.read_bytes())
     with segment.open("r+b") as file:
         file.write(bytes(HEADER_SIZE))
     cluster.start(leader)
-    unregister = [str(Path(sys.executable).with_name("raftkafka")), "kafka-cluster", "unregister", "--id", str(follower)]
-    subprocess.run([*unregister, "--bootstrap-server", cluster.node(leader).address], check=True, timeout=TIMEOUT_S)
+    run_advised_election(cluster, loss="which consumers then skip.")
     assert consume(cluster, "t", len(VALUES) - first.record_count) == VALUES[first.record_count :]
 
 
@@ -242,9 +240,9 @@ def test_only_replica_serves_the_records_around_a_hole_and_all_of_them_when_the_
             cluster.produce("t", value)
         middle = cluster.log_path(1).parent / "data" / "t-0" / f"{1:020}.log"
         original = middle.read_bytes()
-        middle.write_bytes(bytes(HEADER_SIZE))
+        middle.write_bytes(original[:100])
         assert [(record.offset, record.value) for record in cluster.read("t")] == [(0, values[0]), (2, values[2])]
-        assert "records-lost topic=t partition=0 offsets=1-1" in cluster.log_of(1)
+        assert "log-damaged topic=t partition=0" in cluster.log_of(1)
         cluster.wait_until_healthy()
 
         cluster.stop(1)

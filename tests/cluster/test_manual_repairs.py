@@ -1,4 +1,4 @@
-"""Carries out the repairs of docs/operate/storage.md on real nodes, step by step, except those of the section "A replica is damaged"."""
+"""Carries out the repairs of docs/operate/disk-failures.md on real nodes, except those of the section "A replica is damaged"."""
 
 from __future__ import annotations
 
@@ -303,6 +303,29 @@ def test_stray_log_is_restored(operator: Operator, node_count: int) -> None:
     operator.wait_until_healthy()
     operator.produce(MORE, "lost")
     operator.require_records([*VALUES, *MORE], "lost")
+
+
+def test_stray_log_of_one_broker_is_restored(operator: Operator, tmp_path: Path) -> None:
+    operator.create_cluster(3)
+    servers = ("--bootstrap-server", operator.layout.node(1).address)
+    operator.cluster("stop", "--node", "3")
+    operator.raftkafka("kafka-topics", *servers, "--delete", "--topic", "orders")
+    operator.cluster("start", "--node", "3")
+    (stray,) = wait_until(lambda: list(operator.data(3).glob("orders-0.*-stray")), what="a stray log")
+
+    operator.raftkafka("kafka-topics", *servers, "--create", "--topic", "orders", "--replica-assignment", "3")
+    operator.cluster("stop", "--node", "3")
+    for path in stray.iterdir():
+        if path.name != "partition.metadata":
+            path.replace(operator.data(3) / "orders-0" / path.name)
+    operator.cluster("start", "--node", "3")
+    plan = tmp_path / "plan.json"
+    plan.write_text(json.dumps({"version": 1, "partitions": [{"topic": "orders", "partition": 0, "replicas": [3, 1, 2]}]}))
+    operator.raftkafka("kafka-reassign-partitions", *servers, "--reassignment-json-file", plan, "--execute")
+    operator.wait_until_healthy()
+    operator.cluster("stop", "--node", "3")
+    operator.produce(MORE)
+    operator.require_records([*VALUES, *MORE])
 
 
 # -- A log directory fails

@@ -38,9 +38,16 @@ def damage_file(disk: SimDisk, path: str, rng: random.Random) -> str:
         operations = (remove,)
     elif path.endswith(TIME_INDEX_SUFFIX):
         operations = (remove, _empty)
+    elif _is_oldest_segment(disk, path):  # Without it, the log would start later, and a consumer would miss records.
+        operations = (_empty, _shorten, _zero_bytes, _flip_bit)
     else:
         operations = (remove, _shorten, _zero_bytes, _flip_bit)
     return rng.choice(operations)(disk, path, rng)
+
+
+def _is_oldest_segment(disk: SimDisk, path: str) -> bool:
+    segments = [each for each in disk.files_in(path.rpartition("/")[0]) if each.endswith(LOG_SUFFIX)]
+    return path == min(segments, default=None)
 
 
 def remove(disk: SimDisk, path: str, rng: random.Random) -> str:

@@ -1,8 +1,8 @@
 """The simulated operator, who watches a damaged replica until it has recovered.
 
-A broker fills the holes of a log by itself. The operator acts only if a log goes offline, and then does only what docs/operate/disk-failures.md
-says: restart the broker, and perhaps remove the partition's directory meanwhile. That happens only after the cluster has reported the
-replica as offline, so a broker that hides its damage fails the liveness check.
+A damaged replica fetches its records again by itself. The operator acts only if a log goes offline, and then does only what
+docs/operate/disk-failures.md says: restart the broker, and perhaps remove the partition's directory meanwhile. That happens only after the
+cluster has reported the replica as offline, so a broker that hides its damage fails the liveness check.
 
 Corrupt bytes in a segment are the one exception. Like Apache Kafka, a broker sends its own batches without verifying them, and only the
 consumer notices. That would block the consumer forever, so corruption that the broker has not noticed is temporary.
@@ -125,7 +125,7 @@ class Operator:
 
 
 def _awaits_records(node: BrokerNode, replica: Replica) -> bool:
-    """Returns whether a log has holes that another replica may fill. Only an uncommitted record can be lost, as the history must show."""
+    """Returns whether a log has holes, or may have some."""
     log = node.components.logs.get(replica.key)
     return log is not None and (log.damage.is_damaged or log.damage.needs_examination)
 

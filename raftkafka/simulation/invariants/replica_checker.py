@@ -190,7 +190,9 @@ class ReplicaChecker:
 
     def _log_start_moved(self, partition: Partition, view: ReplicaView, memory: PartitionMemory) -> None:
         config = partition.log.config
-        if config.delete and (config.retention_bytes >= 0 or config.retention_ms != LogConfig().retention_ms):
+        has_retention = config.retention_bytes >= 0 or config.retention_ms != LogConfig().retention_ms
+        has_lost_start = self._is_damaged and partition.log.deleted_end_offset < view.log_start_offset
+        if config.delete and (has_retention or has_lost_start):
             memory.deletable_end = max(memory.deletable_end, view.log_start_offset)
             if self._memory.expired is not None and partition.topic != OFFSETS_TOPIC:
                 self._memory.expired(view.name, view.log_start_offset)

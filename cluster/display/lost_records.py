@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 
 from raftkafka.base.advice import own_name
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
@@ -14,7 +14,7 @@ from raftkafka.cluster.state.snapshot import Snapshot
 from raftkafka.cluster.view import ClusterView, PartitionView
 from raftkafka.controller.unclean_recovery import best_logs, known_end_offset
 from raftkafka.metadata.control_messages import LogReport
-from raftkafka.protocol.messages.describe_failures import NotableLog
+from raftkafka.protocol.messages.describe_failures import AWAITS_CONSENT, NotableLog
 from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC
 
 Logs = Mapping[PartitionKey, Mapping[int, NotableLog]]
@@ -60,8 +60,10 @@ def _holes(log: NotableLog) -> str:
     return f"{_noun(sum(hole.end_offset - hole.start_offset for hole in log.holes))} {ranges}"
 
 
-def _prospect(view: ClusterView, partition: PartitionView, damaged: Collection[int]) -> str:
+def _prospect(view: ClusterView, partition: PartitionView, damaged: Mapping[int, NotableLog]) -> str:
     """Says what happens to the damaged replicas of a partition that has a leader."""
+    if any(log.availability == AWAITS_CONSENT for log in damaged.values()):
+        return "The leader lacks other records of that log. If you have the files, stop a node, put them back and start it."
     if partition.leader_id not in damaged:
         return f"The records are fetched again from the leader, node {partition.leader_id}."
     if catching_up := [node_id for node_id in _live_replicas(partition, view) if node_id not in damaged]:
@@ -71,11 +73,15 @@ def _prospect(view: ClusterView, partition: PartitionView, damaged: Collection[i
     return "No replica is intact. If you have the files, stop a node, put them back and start it."
 
 
-def _lost_by_consent(partition: PartitionView, view: ClusterView, logs: Logs) -> NotableLog | None:
-    """Returns the leader's log if it is damaged, and every other live replica is too."""
+def _loss_of_damage(partition: PartitionView, view: ClusterView, logs: Logs) -> str:
+    """Says what an unclean election of a partition with a leader gives up. It is empty if the damaged replicas need no consent."""
     by_node = logs.get(partition.key, {})
+    if waiting := [f"node {node_id}" for node_id, log in by_node.items() if log.availability == AWAITS_CONSENT]:
+        return f"the records that the leader lacks. They move to a stray log on {listed(waiting)}."
     is_any_intact = any(node_id not in by_node or not by_node[node_id].holes for node_id in _live_replicas(partition, view))
-    return None if is_any_intact else by_node.get(partition.leader_id)
+    if is_any_intact or partition.leader_id not in by_node:
+        return ""
+    return f"{_holes(by_node[partition.leader_id])}, which consumers then skip."
 
 
 def awaits_consent(partition: PartitionView, view: ClusterView, logs: Logs) -> bool:
@@ -112,7 +118,7 @@ def unclean_election_report(layout: ClusterLayout, view: ClusterView, logs: Logs
     """Gives the command that continues the partitions without an intact leader, and what it loses. It is empty if there is none."""
     offline = [partition for partition in view.partitions if partition.leader_id < 0]
     electable = [partition for partition in offline if _live_replicas(partition, view)]
-    damaged = {partition: log for partition in view.partitions if (log := _lost_by_consent(partition, view, logs)) is not None}
+    damaged = {partition: loss for partition in view.partitions if (loss := _loss_of_damage(partition, view, logs))}
     concerned = [*electable, *damaged]
     if not concerned:
         return ""
@@ -125,10 +131,10 @@ def unclean_election_report(layout: ClusterLayout, view: ClusterView, logs: Logs
     else:
         words.append("--all-topic-partitions")
     losses = [f"- {partition.id}: {_loss(partition, view, logs)}" for partition in electable]
-    losses += [f"- {partition.id}: {_holes(log)}, which consumers then skip." for partition, log in damaged.items()]
+    losses += [f"- {partition.id}: {loss}" for partition, loss in damaged.items()]
     return "\n".join(
         [
-            _REUSED_OFFSETS if electable else "An unclean election gives up the records that a damaged leader cannot read. It would lose:",
+            _REUSED_OFFSETS if electable else "An unclean election gives up the records that the leader cannot read. It would lose:",
             *_bounded(losses, everything=everything),
             *([_OPEN_TRANSACTIONS] if any(_open_transactions(partition, view, logs) for partition in electable) else []),
             *([_COORDINATOR_LOSS] if any(partition.topic == TRANSACTIONS_TOPIC for partition in concerned) else []),

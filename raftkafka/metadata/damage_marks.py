@@ -17,7 +17,7 @@ DAMAGE_RESOURCE_TYPE = 1_001
 class Mark(enum.StrEnum):
     DAMAGED = "damaged"
     LOSS_ACCEPTED = "loss-accepted"
-    """The replica is still damaged, until its broker has stored the consent and has reported that."""
+    """The replica is still damaged. As the leader it gives up its holes, and as a follower the records that the leader lacks."""
 
 
 def mark_record(key: PartitionKey, node_id: NodeId, mark: Mark | None) -> ConfigRecord:

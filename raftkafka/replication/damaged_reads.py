@@ -42,7 +42,7 @@ def read_for_consumer(
     if hole is None or offset >= end_offset or not serves_holes(replicas, partition):
         return log.read(offset, max_bytes=max_bytes, end_offset=end_offset, at_least_one_batch=at_least_one_batch)
     if hole.is_missing:
-        return log.read_empty(offset, end_offset=min(end_offset, hole.end_offset))
+        return log.read_empty(hole, offset, end_offset=end_offset)
     position = hole.position
     for header in hole.headers:
         if offset < header.next_offset <= end_offset:
@@ -64,7 +64,7 @@ def describe_hole(replicas: Replicas, partition: Partition, offset: int, result:
     hole = unaccepted_hole_at(partition, offset)
     if hole is None or not _is_marked_in_isr(replicas, partition):
         return False
-    read = partition.log.read_empty(offset, end_offset=hole.end_offset)
+    read = partition.log.read_empty(hole, offset, end_offset=hole.end_offset)
     result.error_code = int(ErrorCode.CORRUPT_MESSAGE)
     result.records = read.records
     result.records_size = read.size_bytes

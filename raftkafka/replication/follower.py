@@ -20,9 +20,10 @@ from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.observed import observed
 from raftkafka.base.rules import Rule
+from raftkafka.metadata.damage_marks import Mark
 from raftkafka.protocol.fetch_codec import FetchPartitionResult
 from raftkafka.replication.partition import UNKNOWN_OFFSET, Partition
-from raftkafka.replication.refetch import Refetch, refetch_offset
+from raftkafka.replication.refetch import Refetch, is_compacted, refetch_offset
 from raftkafka.replication.replicas import Replicas
 from raftkafka.storage.record_batch import batches
 from raftkafka.storage.removal import Disposal, Reason
@@ -116,10 +117,10 @@ def _copy_hole(replicas: Replicas, partition: Partition, records: Buffer) -> Fet
 def _follow_log_start(replicas: Replicas, partition: Partition, offset: int) -> bool:
     """Deletes the records that the leader has deleted, and returns whether there were any.
 
-    Segments that an operator has put back stay until the leader deletes records again.
+    Segments that an operator has put back stay until this follower sees the leader delete records again.
     """
     log = partition.log
-    is_new_deletion = offset > log.damage.restored_end_offset or UNKNOWN_OFFSET < partition.leader_deleted_end_offset < offset
+    is_new_deletion = not log.damage.is_restored or UNKNOWN_OFFSET < partition.leader_deleted_end_offset < offset
     has_moved = is_new_deletion and log.advance_log_start(min(offset, partition.high_watermark))
     if has_moved:
         replicas.log_starts_moved = True
@@ -151,7 +152,7 @@ def _continue_refetch(replicas: Replicas, partition: Partition, refetch: Refetch
         return FetchAction.RETRY
     offset = refetch.next_offset
     if result.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
-        refetch.skip_to(log, _deleted_end_offset(result), is_expected=offset >= log.damage.restored_end_offset)
+        refetch.skip_to(log, _deleted_end_offset(result), is_expected=not log.damage.is_restored)
         refetch.skip_to(log, result.log_start_offset, is_expected=False)
     elif result.error_code:
         return _handle_error(replicas, partition, result)
@@ -159,9 +160,14 @@ def _continue_refetch(replicas: Replicas, partition: Partition, refetch: Refetch
         refetch.verify(log, buffer)
     if refetch.next_offset < log.log_end_offset:
         return FetchAction.MOVED if refetch.next_offset > offset else FetchAction.RETRY
+    registration = replicas.image.partition(partition.key)
+    has_consent = registration is not None and (replicas.node_id, Mark.LOSS_ACCEPTED) in registration.marks
+    if refetch.leader_lacks_records and not has_consent:
+        refetch.awaits_consent = True
+        return FetchAction.WAIT_FOR_METADATA
     disposal: Disposal = Reason.DAMAGE
-    if refetch.leader_lacks_records:
-        disposal = log.new_stray_log("the log is damaged, and has records that the leader lacks", replicas.outputs.append)
+    if has_consent and (refetch.leader_lacks_records or is_compacted(log)):
+        disposal = log.new_stray_log("the log is damaged, and may have records that the leader lacks", replicas.outputs.append)
     partition.refetch = None
     _truncate(replicas, partition, refetch_offset(log), reason="damaged", disposal=disposal)
     return FetchAction.MOVED
@@ -180,8 +186,8 @@ def _restart_log(replicas: Replicas, partition: Partition, result: FetchPartitio
         observed("log-restarted", partition=str(partition), log_end_offset=log.log_end_offset, log_start_offset=start_offset)
     )
     disposal: Disposal
-    if log.damage.restored_end_offset or deleted_end_offset < min(start_offset, log.log_end_offset):
-        disposal = log.new_stray_log("the leader starts later, but has not deleted these records", replicas.outputs.append)
+    if log.damage.is_restored or deleted_end_offset < min(start_offset, log.log_end_offset):
+        disposal = log.new_stray_log("the leader's log starts after the end of this one", replicas.outputs.append)
     elif log.log_end_offset <= deleted_end_offset and not log.damage.is_unconfirmed:
         disposal = Reason.RETENTION
     else:

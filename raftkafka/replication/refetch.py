@@ -27,7 +27,9 @@ class Refetch:
     start_offset: int = -1
     next_offset: int = -1
     leader_lacks_records: bool = False
-    """Whether the follower can read a record that the leader has not shown. It then keeps what it removes, as a stray log."""
+    """Whether the follower can read a record that the leader has not shown."""
+    awaits_consent: bool = False
+    """Whether the leader has shown all that it has, and the follower keeps its log until an operator accepts the loss of the rest."""
 
     @property
     def has_begun(self) -> bool:
@@ -42,7 +44,7 @@ class Refetch:
         for position, header in batches(records):
             if not crc_matches(records, header, position):
                 raise CorruptRecord(f"wrong checksum in the batch at offset {header.base_offset}")
-            self.skip_to(log, header.base_offset if header.record_count else header.next_offset, is_expected=_is_compacted(log))
+            self.skip_to(log, header.base_offset if header.record_count else header.next_offset, is_expected=is_compacted(log))
             self.next_offset = max(self.next_offset, header.next_offset)
 
     def skip_to(self, log: PartitionLog, offset: int, *, is_expected: bool) -> None:
@@ -68,10 +70,11 @@ def refetch_offset(log: PartitionLog) -> int:
 
     A compacted log starts anew. The leader may have removed a tombstone or a marker that the batches before the hole still need.
     """
-    if _is_compacted(log):
+    if is_compacted(log):
         return log.log_start_offset
     return max(log.damage.unaccepted_holes[0].start_offset, log.log_start_offset)
 
 
-def _is_compacted(log: PartitionLog) -> bool:
+def is_compacted(log: PartitionLog) -> bool:
+    """Returns whether the leader may lack records of this log because of compaction."""
     return log.config.compact or log.has_gaps

@@ -224,6 +224,8 @@ class Transitions:
         if registration.partition_epoch < partition.partition_epoch or registration.leader_epoch < partition.leader_epoch:
             return  # The controller's response to an ISR proposal was newer than this metadata.
         new_epoch = registration.leader_epoch > partition.leader_epoch or partition.is_leaving
+        if partition.refetch is not None and partition.refetch.awaits_consent:
+            new_epoch = new_epoch or (self._replicas.node_id, Mark.LOSS_ACCEPTED) in registration.marks
         partition.is_leaving = self._replicas.node_id not in registration.replicas
         partition.leader_epoch = registration.leader_epoch
         self._accept_losses(partition, registration)
@@ -237,14 +239,15 @@ class Transitions:
         self._replicas.mark_dirty(partition)
 
     def _accept_losses(self, partition: Partition, registration: PartitionRegistration) -> None:
-        """Gives up a lost end once the partition has a leader, and the holes once an operator has consented."""
+        """Gives up a lost end once the partition has a leader, and a leader's holes once an operator has consented."""
         log, node_id = partition.log, self._replicas.node_id
         if log.offline_reason is not None:
             return
         try:
             if log.damage.expected_end_offset and registration.leader != NO_NODE:
                 accept_end(log, leader_epoch=registration.leader_epoch if registration.leader == node_id else None)
-            if (node_id, Mark.LOSS_ACCEPTED) in registration.marks and log.damage.is_damaged and not log.damage.needs_examination:
+            has_consent = registration.leader == node_id and (node_id, Mark.LOSS_ACCEPTED) in registration.marks
+            if has_consent and log.damage.is_damaged and not log.damage.needs_examination:
                 offsets = ",".join(map(str, log.damage.unaccepted_holes))
                 log.damage.accept_loss()
                 self._replicas.outputs.append(observed("records-lost", topic=log.topic, partition=log.partition, offsets=offsets))
@@ -338,7 +341,11 @@ class Transitions:
         partition = self._stop_hosting(key)
         if partition is not None:
             self._log_event("replica-removed", partition)
-            self._logs.delete(key, now_ms, reason)
+            registration = self._replicas.image.partition(key)
+            if registration is not None and registration.damaged and registration.leader in (NO_NODE, *registration.damaged):
+                self._logs.set_aside(key, now_ms, why="the replica was removed, and no intact one leads")
+            else:
+                self._logs.delete(key, now_ms, reason)
 
     def _stop_hosting(self, key: PartitionKey) -> Partition | None:
         """Ends the role and the waiting requests of a replica, and returns it. Returns None if it is not hosted."""

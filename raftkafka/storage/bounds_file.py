@@ -49,7 +49,7 @@ _SEALED_END_OFFSET_WORD = 6
 _SEALED_BYTES_WORD = 7
 _INDEX_CHECKSUM_WORD = 8
 _FIRST_FILE_OFFSET_WORD = 9
-_RESTORED_END_OFFSET_WORD = 10
+_IS_RESTORED_WORD = 10
 
 
 class LogState(enum.IntEnum):
@@ -76,8 +76,8 @@ class LogBounds(NamedTuple):
     """The checksum of the transaction indexes from `start_offset` on, or 0 if it is unknown."""
     first_file_offset: int = UNKNOWN_OFFSET
     """The base offset of the oldest segment file, which may be below `start_offset`. Only an operator can have added an older file."""
-    restored_end_offset: int = 0
-    """See `LogDamage.restored_end_offset`."""
+    is_restored: int = 0
+    """1 if `LogDamage.is_restored` is set."""
 
 
 class RecordedLog(NamedTuple):
@@ -118,7 +118,7 @@ class BoundsRow:
         self.words[first + _SEALED_END_OFFSET_WORD] = bounds.sealed_end_offset
         self.words[first + _SEALED_BYTES_WORD] = bounds.sealed_bytes
         self.words[first + _FIRST_FILE_OFFSET_WORD] = bounds.first_file_offset
-        self.words[first + _RESTORED_END_OFFSET_WORD] = bounds.restored_end_offset
+        self.words[first + _IS_RESTORED_WORD] = bounds.is_restored
         self.words[first + _INDEX_CHECKSUM_WORD] = bounds.index_checksum
 
     def set_state(self, state: LogState) -> None:

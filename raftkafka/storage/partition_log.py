@@ -35,7 +35,8 @@ from raftkafka.storage.batches.validation import checked_batch, read_produced_ba
 from raftkafka.storage.bounds_file import BoundsRow, LogBounds
 from raftkafka.storage.checkpoints import GENERATION_FILE, LEADER_EPOCH_FILE, OFFSET_GAPS_FILE, PARTITION_METADATA_FILE
 from raftkafka.storage.cleaner import swap as cleaner_swap
-from raftkafka.storage.damage.holes import Hole, empty_batches
+from raftkafka.storage.damage.holes import Hole
+from raftkafka.storage.damage.markers import covering_batches, markers_of
 from raftkafka.storage.damage.state import LogDamage
 from raftkafka.storage.flushing import FlushPlan, FlushState
 from raftkafka.storage.index import MAX_RELATIVE_OFFSET, OFFSET_ENTRY_BYTES, AbortedTransaction
@@ -188,7 +189,7 @@ class PartitionLog:
         self.epochs.extend(other.epochs.entries)
         self.producers = other.producers
         self.deleted_end_offset = other.deleted_end_offset
-        self.damage.restored_end_offset = other.damage.restored_end_offset
+        self.damage.is_restored = other.damage.is_restored
         self._recall_before = other._recall_before
 
     def failed(self, error: Exception) -> None:
@@ -245,7 +246,7 @@ class PartitionLog:
             sealed_bytes=sealed_bytes,
             index_checksum=self._segments.index_checksum(self.log_start_offset),
             first_file_offset=oldest.base_offset,
-            restored_end_offset=self.damage.restored_end_offset,
+            is_restored=self.damage.is_restored,
         )
 
     @property
@@ -360,6 +361,8 @@ class PartitionLog:
         self._check_online()
         self.roll()
         missing = self._segments.active
+        open_before = {producer_id for producer_id, _ in self.producers.open_transactions()}
+        self.damage.open_before = {**self.damage.open_before, self.log_end_offset: open_before}
         with _OfflineOnFailure(self):
             missing.create_file()  # If this is the first segment, the log would otherwise seem to start later.
             found = list(batches(records))
@@ -415,7 +418,7 @@ class PartitionLog:
             elif start_offset < hole.end_offset:
                 if not self.damage.is_accepted(hole):
                     raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"{self.topic}-{self.partition} cannot read the offsets {hole}")
-                return self.read_empty(start_offset, end_offset=min(end, hole.end_offset))
+                return self.read_empty(hole, start_offset, end_offset=end)
         try:
             data, next_offset = segment.read(start_offset, end_offset=end, max_bytes=max_bytes, at_least_one_batch=at_least_one_batch)
         except (DiskError, CorruptRecord):  # Entering the context only here saves three calls per fetch.
@@ -425,10 +428,12 @@ class PartitionLog:
             return LogRead((), 0, start_offset)
         return LogRead((data,), len(data), next_offset)
 
-    def read_empty(self, start_offset: int, *, end_offset: int) -> LogRead:
-        """Returns batches without records for a part of a hole, with which a reader passes it."""
-        aborts = self.aborted_transactions(start_offset, end_offset)
-        data = empty_batches(start_offset=start_offset, end_offset=end_offset, epochs=self.epochs, aborts=aborts, producers=self.producers)
+    def read_empty(self, hole: Hole, start_offset: int, *, end_offset: int) -> LogRead:
+        """Returns batches without records, with which a reader passes a hole."""
+        end_offset = min(end_offset, hole.end_offset)
+        aborts = self.aborted_transactions(hole.start_offset, hole.end_offset)
+        markers = markers_of(hole, self.damage.open_before.get(hole.start_offset, set()), aborts, self.producers)
+        data = covering_batches(markers, self.epochs, start_offset=start_offset, end_offset=end_offset)
         return LogRead((data,), len(data), end_offset)
 
     def read_unchecked(self, header: BatchHeader, position: int) -> LogRead:
@@ -542,7 +547,7 @@ class PartitionLog:
             return False
         self.deleted_end_offset = offset
         self.log_start_offset = max(self.log_start_offset, offset)
-        self.damage.restored_end_offset = 0
+        self.damage.is_restored = False
         self.bounds_row.write(self.bounds)
         self.epochs.truncate_from_start(offset)
         self._update_holes()

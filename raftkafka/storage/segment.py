@@ -497,7 +497,10 @@ class LogSegment:
         if not at_least_one_batch:
             return b"", start_offset
         header = self._header_at(position)
-        return self._read(position, header.size_bytes), header.next_offset
+        batch = self._read(position, header.size_bytes)
+        if len(batch) < header.size_bytes:
+            raise CorruptRecord(f"{self.log_path}: the file ends within the batch at position {position}")
+        return batch, header.next_offset
 
     def _verify_loaded(self, data: Buffer, position: int, next_offset: int) -> None:
         """Raises `CorruptRecord` unless the batches that were read at `position` are intact, in order, and end by `next_offset`."""

@@ -61,16 +61,14 @@ def test_report_of_an_offline_log_keeps_its_mark() -> None:
     assert world.partition("t").damaged == (2,)
 
 
-def test_unclean_election_accepts_only_the_loss_of_a_damaged_leader() -> None:
+def test_consent_stays_with_each_damaged_replica_until_it_is_repaired() -> None:
     world = with_topic(1, 2)
-    request = ElectLeadersRequest(election_type=1, topic_partitions=None, timeout_ms=0)
     report(world, 1)
-    world.call(request)
-    assert world.partition("t").marks == ((1, Mark.DAMAGED),)
     report(world, 2)
-    world.call(request)
-    report(world, 2)
-    assert world.partition("t").marks == ((1, Mark.DAMAGED), (2, Mark.LOSS_ACCEPTED))
+    world.call(ElectLeadersRequest(election_type=1, topic_partitions=None, timeout_ms=0))
+    report(world, 2, is_damaged=False)
+    report(world, 1)
+    assert world.partition("t").marks == ((1, Mark.LOSS_ACCEPTED),)
 
 
 def test_snapshot_keeps_the_marks_and_ignores_those_of_a_deleted_topic() -> None:

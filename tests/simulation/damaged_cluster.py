@@ -155,7 +155,8 @@ class DamagedCluster:
         self._request(ElectLeadersRequest(election_type=1, topic_partitions=None, timeout_ms=1_000))
 
     def reassign(self, *replicas: int) -> None:
-        topic = ReassignableTopic(name="t", partitions=[ReassignablePartition(partition_index=0, replicas=list(replicas))])
+        """Starts a reassignment, or cancels it if there are no `replicas`."""
+        topic = ReassignableTopic(name="t", partitions=[ReassignablePartition(partition_index=0, replicas=list(replicas) or None)])
         self._request(AlterPartitionReassignmentsRequest(topics=[topic]))
 
     def move_leader(self, node_id: int) -> None:

@@ -46,8 +46,13 @@ def test_oldest_segment_is_deleted_on_every_replica(order: tuple[int, ...]) -> N
 
 
 @pytest.mark.parametrize("is_graceful", [False, True], ids=["killed", "stopped"])
-def test_replicas_that_are_damaged_in_different_places_keep_their_files_until_the_loss_is_accepted(is_graceful: bool) -> None:
+@pytest.mark.parametrize("is_compacted", [False, True], ids=["dense", "compacted"])
+def test_replicas_that_are_damaged_in_different_places_keep_their_files_until_the_loss_is_accepted(
+    is_graceful: bool, is_compacted: bool
+) -> None:
     cluster = DamagedCluster((1, 2))
+    if is_compacted:
+        cluster.log(1).note_gaps()
     (cluster.stop if is_graceful else cluster.kill)(NODES)
     DAMAGES["first segment zeroed"](cluster.machine(1).disk)
     DAMAGES["middle segment removed"](cluster.machine(2).disk)
@@ -82,6 +87,10 @@ def test_damaged_follower_keeps_what_a_leader_that_starts_later_lacks() -> None:
     DAMAGES["first segment removed"](cluster.machine(1).disk)
     DAMAGES["record corrupt"](cluster.machine(2).disk)
     cluster.start(*NODES, run_ms=3_000)
+    cluster.read_and_report(2)
+    cluster.world.run_for(3_000)
+    assert cluster.log(2).log_start_offset == 0 and cluster.partition.isr == (1,)
+    cluster.elect_uncleanly()
     assert_replicas_have(cluster, VALUES[4:])
     assert all(value in cluster.strays(2) for value in (VALUES[0], *VALUES[2:4]))
 
@@ -160,6 +169,7 @@ def test_follower_keeps_restored_segments_until_the_leader_deletes_records_again
     cluster.delete_records(4)
     assert not cluster.machine(2).disk.exists(segment(0))
     cluster.stop([2])
+    cluster.delete_records(5)  # Each replica runs retention by itself, so the leader may start later than this follower did.
     cluster.machine(2).disk.replace_file(segment(0), backup)
     for _ in range(2):
         cluster.start(2, run_ms=2_000)
@@ -169,6 +179,31 @@ def test_follower_keeps_restored_segments_until_the_leader_deletes_records_again
     cluster.start(2, run_ms=2_000)
     cluster.delete_records(6)
     assert cluster.log(2).log_start_offset == 6
+
+
+def test_segments_that_were_only_moved_away_follow_a_deletion_that_their_node_has_missed() -> None:
+    cluster = DamagedCluster()
+    disk = cluster.machine(2).disk
+    cluster.stop([2])
+    disk.rename(segment(0), "parked")
+    cluster.start(2, run_ms=2_000)
+    cluster.stop([2])
+    disk.rename("parked", segment(0))
+    cluster.delete_records(2)
+    cluster.start(2, run_ms=2_000)
+    assert cluster.values(2) == VALUES[2:]
+
+
+def test_cancelled_reassignment_keeps_the_copy_while_the_leader_is_damaged() -> None:
+    cluster = DamagedCluster((1,), min_isr=1)
+    cluster.stop([1])
+    DAMAGES["middle segment removed"](cluster.machine(1).disk)
+    cluster.start(1, run_ms=2_000)
+    cluster.reassign(2)
+    cluster.world.run_for(3_000)
+    cluster.reassign()
+    cluster.world.run_for(1_000)
+    assert cluster.partition.replicas == (1,) and VALUES[0] in cluster.strays(2)
 
 
 @pytest.mark.parametrize("restarts", [0, 1])

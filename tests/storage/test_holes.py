@@ -191,6 +191,18 @@ def test_segments_that_come_back_after_their_deletion_are_served(how: str) -> No
         stop(world, how)
 
 
+def test_restored_segments_need_not_reach_the_former_start_of_the_log() -> None:
+    world = filled()
+    restored_end_offset, start_offset = (segment.base_offset for segment in list(world.log.segments)[1:3])
+    (path, data), _ = after_retention(world).items()
+    stop(world, "stopped")
+    world.disk.replace_file(path, data)
+    for _ in range(2):
+        world.restart()
+        assert not world.log.damage.is_damaged
+        assert world.values() == VALUES[:restored_end_offset] + VALUES[start_offset:]
+
+
 def test_segments_that_come_back_after_a_power_failure_are_set_aside() -> None:
     world = filled()
     backup = after_retention(world)
@@ -237,12 +249,14 @@ def test_retry_of_a_batch_in_a_hole_is_not_acknowledged() -> None:
         world.append(b"value", **producer)
 
 
-@pytest.mark.parametrize("how", STOPS)
+@pytest.mark.parametrize(
+    ("how", "outcome"), [("killed", ControlType.ABORT), ("stopped", ControlType.ABORT), ("stopped", ControlType.COMMIT)]
+)
 @pytest.mark.parametrize("is_last", [False, True], ids=["in the middle", "at the end"])
-def test_aborted_transaction_stays_aborted_when_its_marker_is_corrupt(how: str, is_last: bool) -> None:
-    """The flipped bit is the marker's type. The producer's next transaction commits."""
+def test_copy_serves_the_same_outcome_as_a_log_whose_marker_is_corrupt(how: str, outcome: ControlType, is_last: bool) -> None:
+    """The flipped bit is the marker's type. The producer's next transaction has the other outcome."""
     world = LogWorld(ONE_SEGMENT)
-    path, position = place_of(world, write_transaction(world, b"first", ControlType.ABORT, sequence=0))
+    path, position = place_of(world, write_transaction(world, b"first", outcome, sequence=0))
     if not is_last:
         world.append(b"unrelated")
     stop(world, how)
@@ -250,16 +264,16 @@ def test_aborted_transaction_stays_aborted_when_its_marker_is_corrupt(how: str, 
     world.restart()
     world.log.found_damage("a read has failed")
     run_to_completion(world.manager.examining(world.log))
-    write_transaction(world, b"second", ControlType.COMMIT, sequence=1)
+    write_transaction(world, b"second", ControlType(1 - outcome), sequence=1)
 
     follower = LogWorld(ONE_SEGMENT)
     follower.log.append_as_follower(world.log.read(0, max_bytes=1 << 20).records[0])
-    follower.log.append_hole(world.log.read_empty(2, end_offset=3).records[0])
+    follower.log.append_hole(world.log.read_empty(world.log.damage.holes[0], 2, end_offset=3).records[0])
     follower.log.append_as_follower(world.log.read(3, max_bytes=1 << 20).records[0])
     for replica in (world, follower):
         for _ in range(2):
             assert replica.give_up_holes() == [(2, 3)]
-            assert read_committed(replica) == [b"second"]
+            assert read_committed(replica) == [b"first" if outcome is ControlType.COMMIT else b"second"]
             replica.restart()
 
 

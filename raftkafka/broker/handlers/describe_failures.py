@@ -11,6 +11,7 @@ from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_failures import (
+    AWAITS_CONSENT,
     HOLES_ARE_SERVED,
     READERS_WAIT,
     DescribeFailuresRequest,
@@ -19,6 +20,7 @@ from raftkafka.protocol.messages.describe_failures import (
     NotableLog,
     UnreadableOffsets,
 )
+from raftkafka.replication.partition import Partition
 from raftkafka.storage.damage.lost_end import lost_aborts
 from raftkafka.storage.partition_log import PartitionLog
 
@@ -53,11 +55,17 @@ def _notable_logs(services: Services) -> list[NotableLog]:
                 last_epoch=report.last_epoch,
                 expected_end_offset=report.expected_end_offset,
                 holes=holes,
-                availability=HOLES_ARE_SERVED if services.replicas.serves_holes(partition) else READERS_WAIT,
+                availability=_availability(services, partition),
                 open_transaction_offsets=_open_transaction_offsets(partition.log),
             )
         )
     return found
+
+
+def _availability(services: Services, partition: Partition) -> int:
+    if partition.refetch is not None and partition.refetch.awaits_consent:
+        return AWAITS_CONSENT
+    return HOLES_ARE_SERVED if services.replicas.serves_holes(partition) else READERS_WAIT
 
 
 def _open_transaction_offsets(log: PartitionLog) -> list[int]:

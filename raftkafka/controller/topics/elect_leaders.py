@@ -3,8 +3,8 @@
 Each partition gets its own result. ELECTION_NOT_NEEDED means that it already has a suitable leader, and is omitted if the request covers
 all partitions. PREFERRED_LEADER_NOT_AVAILABLE and ELIGIBLE_LEADERS_NOT_AVAILABLE mean that no replica can be elected. A requested unclean
 election ignores `unclean.leader.election.enable`, which only controls automatic elections. If the controller is comparing the logs of the
-partition, it elects the best log of a live replica. If the partition has a leader that is damaged, the request is the operator's consent
-to the loss of the records that this leader cannot read.
+partition, it elects the best log of a live replica. If the partition has a leader and damaged replicas, the request is the operator's
+consent to the loss of the records that this leader cannot read.
 
 Sources: KIP-460; Apache Kafka's ReplicationControlManager.electLeaders.
 """
@@ -52,7 +52,7 @@ def decide_elect_leaders(
             responses = [elections.result(requested.topic, index) for index in requested.partitions]
             results.append(ReplicaElectionResult(topic=requested.topic, partition_result=responses))
     changes = list(elections.changes.values())
-    records: list[Record] = [*changes, *elections.consents.values()]
+    records: list[Record] = [*changes, *elections.consents]
     return Decision(
         reply=ElectLeadersResponse(error_code=0, replica_election_results=results),
         records=records,
@@ -72,7 +72,7 @@ class _Elections:
         self._policy = TopicPolicy(image, settings)
         self._live = active_brokers(image)
         self.changes: dict[PartitionKey, PartitionChangeRecord] = {}
-        self.consents: dict[PartitionKey, ConfigRecord] = {}
+        self.consents: list[ConfigRecord] = []
 
     def result(self, topic_name: str, index: int) -> PartitionResult:
         """Runs one partition's election and returns its result. A repeated partition gets ELECTION_NOT_NEEDED."""
@@ -90,8 +90,8 @@ class _Elections:
         if partition is None:
             raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"No such partition as {topic_name}-{index}")
         key = PartitionKey(topic.topic_id, index)
-        if self._election is Election.UNCLEAN and partition.leader in partition.damaged:
-            self.consents[key] = mark_record(key, partition.leader, Mark.LOSS_ACCEPTED)
+        if self._election is Election.UNCLEAN and partition.leader != NO_NODE and partition.damaged:
+            self.consents += [mark_record(key, node_id, Mark.LOSS_ACCEPTED) for node_id in partition.damaged]
             return
         if key in self.changes or self._is_satisfied(partition):
             raise ApiError(ErrorCode.ELECTION_NOT_NEEDED, "Leader election not needed for topic partition.")

@@ -10,7 +10,8 @@ from raftkafka.protocol.schema import INT8, INT16, INT32, INT64, STRING, UUID, a
 
 READERS_WAIT = 0
 HOLES_ARE_SERVED = 2
-"""The values of `NotableLog.availability`. They say whether a consumer waits at a hole for an intact replica."""
+AWAITS_CONSENT = 3
+"""The values of `NotableLog.availability`: a damaged log waits for an intact replica, has none to wait for, or waits for an operator."""
 
 
 @message("0", flexible="0+")

@@ -141,7 +141,7 @@ class CleaningRound:
             position = 0
             for hole in segment.holes:
                 yield from _validated_batches(segment, position=position, end_position=hole.position)
-                data = b"".join(self.log.read_empty(hole.start_offset, end_offset=hole.end_offset).records)
+                data = b"".join(self.log.read_empty(hole, hole.start_offset, end_offset=hole.end_offset).records)
                 yield from ((data[start : start + header.size_bytes], header) for start, header in batches(data))
                 position = hole.end_position
             yield from _validated_batches(segment, position=position, end_position=segment.size_bytes)

@@ -5,10 +5,11 @@ Until then, the transaction index keeps the entries of the abort markers that we
 
 from __future__ import annotations
 
-from raftkafka.storage.damage.holes import abort_marker
+from raftkafka.storage.damage.markers import marker_of
 from raftkafka.storage.index import AbortedTransaction
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.producers import AppendOrigin
+from raftkafka.storage.record_batch import ControlType
 
 
 def lost_aborts(log: PartitionLog) -> list[AbortedTransaction]:
@@ -30,5 +31,5 @@ def accept_end(log: PartitionLog, *, leader_epoch: int | None) -> None:
     if leader_epoch is None:
         return
     for aborted in aborts:
-        marker = abort_marker(aborted, log.producers)
+        marker = marker_of(aborted.producer_id, ControlType.ABORT, log.producers)
         log.append_as_leader(marker, leader_epoch=leader_epoch, wall_ms=log.segments.active.max_timestamp, origin=AppendOrigin.COORDINATOR)

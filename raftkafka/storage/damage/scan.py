@@ -182,7 +182,7 @@ class SegmentScanner:
         if len(data) < HEADER_SIZE:
             return True
         header = read_header(data)
-        return header.base_offset == offset and position + header.size_bytes > self._segment.size_bytes
+        return header.base_offset == offset and not self._read(position + max(header.size_bytes, HEADER_SIZE) - 1, 1)
 
     def _header_at(self, position: int) -> BatchHeader | None:
         """Returns the header at `position` if it is plausible, and its batch ends within the file."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from raftkafka.base.disk import Disk
 from raftkafka.storage.damage.holes import Hole
@@ -23,10 +23,11 @@ class LogDamage:
         "_segments",
         "expected_end_offset",
         "holes",
+        "is_restored",
         "is_unconfirmed",
         "needs_examination",
         "on_change",
-        "restored_end_offset",
+        "open_before",
     )
 
     def __init__(self, disk: Disk, directory: str, segments: SegmentList) -> None:
@@ -38,8 +39,10 @@ class LogDamage:
         """If the log has lost its last records, the offset at which it had ended. It is 0 again once the partition has a leader."""
         self.is_unconfirmed = False
         """Whether the files are not those that this broker wrote, and the log has neither led nor matched a leader's log since."""
-        self.restored_end_offset = 0
-        """If an operator has put old segments back, the log start offset before that. It is 0 again once the log start offset advances."""
+        self.is_restored = False
+        """Whether an operator has put back segments that this broker had deleted, and no records have been deleted since."""
+        self.open_before: Mapping[int, set[int]] = {}
+        """The producers that have an open transaction before each hole, by the start offset of the hole."""
         self.on_change: Callable[[str | None], None] = _ignore
         """Called after a change. The argument describes new damage."""
         self._disk = disk
@@ -85,14 +88,19 @@ class LogDamage:
             self._forget_unused_consent()
             self.on_change(None)
 
-    def load(self, *, start_offset: int, end_offset: int) -> None:
-        """Like `update`, for a log that has just been scanned at startup."""
+    def load(self, *, start_offset: int, end_offset: int, former_start_offset: int) -> None:
+        """Like `update`, for a log that has just been scanned at startup.
+
+        Restored segments need not reach `former_start_offset`, where the log started without them. It has lost nothing in between.
+        """
         text = self._disk.read_file(self._path) if self._disk.exists(self._path) else b""
         ranges = re.findall(rb"^(\d+)-(\d+)$", text, re.MULTILINE)
         self._accepted = [Hole(start_offset=int(first), end_offset=int(last) + 1) for first, last in ranges]
         self.is_unconfirmed = True
         self.update(start_offset=start_offset, end_offset=end_offset)
         self._forget_unused_consent()
+        if gaps := [hole for hole in self.unaccepted_holes if hole.is_missing and hole.end_offset <= former_start_offset]:
+            self._store_accepted([*self._accepted, *gaps])
 
     def confirm(self) -> None:
         """Records that the log leads, or matches the leader's log."""

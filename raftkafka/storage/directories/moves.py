@@ -143,7 +143,8 @@ class LogMoves:
         try:
             copied = _copy_chunk(move)
         except (ApiError, CorruptRecord, DiskError) as error:
-            self.discard(move, str(error))
+            if not move.log.damage.needs_examination:  # Otherwise the copy may have records that its source has lost.
+                self.discard(move, str(error))
             return None
         if copied:
             self._last_chunk_ms, self._last_chunk_bytes = now_ms, copied

@@ -70,7 +70,8 @@ class LogRelocation:
         self._ports = ports
         self._disabled_rules = disabled_rules
         self._moves = LogMoves(disk, rng, ports.observe)
-        self._replaced: list[FoundLog] = []
+        self._replaced: list[tuple[FoundLog, bool]] = []
+        """The superseded logs, each with whether this process has moved it."""
 
     def __iter__(self) -> Iterator[LogMove]:
         return iter(self._moves)
@@ -96,6 +97,8 @@ class LogRelocation:
             return
         if log.offline_reason is not None:
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"the log of {log.topic}-{log.partition} is offline: {log.offline_reason}")
+        if log.damage.is_damaged:
+            raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"the log of {log.topic}-{log.partition} is damaged, and cannot be copied")
         try:
             begun = self._moves.begin(log, target)
         except DiskError as error:
@@ -106,12 +109,12 @@ class LogRelocation:
     def restarting_moves(self, copies: Sequence[FoundLog]) -> Generator[int, None, None]:
         """At startup, deletes the copies of unfinished moves and restarts the moves. Raises `DiskError` if a copy cannot be deleted.
 
-        A copy whose source log is missing may hold the only remaining data, so it is set aside instead.
+        A copy whose source log is missing or has changed may hold the only remaining data, so it is set aside instead.
         """
         for copy in copies:
             log = self._ports.log_of(PartitionKey(copy.topic_id, copy.place.partition))
-            if log is None or log.offline_reason is not None:
-                self._removal.set_aside(copy.directory, copy.name, str(copy.place), why="the source log of the move is missing")
+            if log is None or log.offline_reason is not None or log.damage.needs_scan:
+                self._removal.set_aside(copy.directory, copy.name, str(copy.place), why="the source log of the move is missing or damaged")
             else:
                 self._disk.delete(copy.path)
                 # `move` has already handled a full or failed target directory, and no client waits for the error.
@@ -121,7 +124,7 @@ class LogRelocation:
 
     def remove_superseded(self, old: Sequence[FoundLog]) -> None:
         """Queues superseded logs for removal."""
-        self._replaced += old
+        self._replaced += [(log, False) for log in old]
 
     def give_up(self, directory: LogDirectory) -> None:
         """Cancels all moves to or from a failed directory. A copy of a log in that directory may hold the only remaining data, so it is
@@ -160,13 +163,16 @@ class LogRelocation:
     def tick(self, now_ms: int, *, delete_delay_ms: int) -> bool:
         """Copies one chunk and removes superseded logs. Returns whether the checkpoints should be written."""
         replaced, self._replaced = self._replaced, []
-        for old in replaced:
+        for old, has_moved in replaced:
             if old.directory.offline_reason is not None or self._ports.has_log_at(old.path):  # A new log may have taken the name.
                 continue
-            if old.has_moved:
+            if has_moved:
                 self._removal.schedule(old.directory, old.path, old.name, Reason.COPY, due_ms=now_ms + delete_delay_ms)
             else:
-                self._removal.set_aside(old.directory, old.name, old.name, why="the partition was recreated in another log directory")
+                self._removal.set_aside(old.directory, old.name, old.name, why="the partition has a newer log in another log directory")
+        for damaged in [move for move in self._moves if move.log.damage.is_damaged or move.log.damage.needs_examination]:
+            self._moves.end(damaged)
+            self._keep(damaged, why="the source log of the move is damaged")
         move = self._moves.work(now_ms)
         if move is not None:
             self._copied(move)
@@ -209,12 +215,12 @@ class LogRelocation:
             disabled_rules=self._disabled_rules,
         )
         old_name = log.directory.rpartition("/")[2]
-        old = FoundLog(directory=self._placement.of(log.key), name=old_name, place=move.place, topic_id=log.topic_id, has_moved=True)
+        old = FoundLog(directory=self._placement.of(log.key), name=old_name, place=move.place, topic_id=log.topic_id)
         self._moves.end(move)
         log.offline_reason = MOVED
         for segment in log.segments:
             segment.close()
         self._ports.observe(observed("log-moved", partition=str(move.place), source=log.directory, target=moved.directory))
         self._ports.replaced(target, moved)
-        flush = Flush(directory=target, done=lambda: self._replaced.append(old))
+        flush = Flush(directory=target, done=lambda: self._replaced.append((old, True)))
         self._flushes.begin(flush, syncs=[f"{moved.directory}/{PARTITION_METADATA_FILE}"])

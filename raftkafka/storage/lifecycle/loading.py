@@ -2,8 +2,9 @@
 
 Invariants
 - Each partition has one log. Two directories can hold the same partition after a crash during a move (see `directories/moves.py`), or when
-  a failed directory returns after the replica was recreated elsewhere. The log with the later `Generation` wins.
-- A copy that has not yet replaced its source log is deleted if the source still exists, and the move restarts.
+  a failed directory returns after the replica was recreated elsewhere. The log with the later `Generation` wins. The other
+  one becomes a stray log, because it may also be a backup that an operator has put back.
+- A copy that has not yet replaced its source log is deleted if the source is still intact, and the move restarts.
 
 Sources: Apache Kafka's file formats (names and suffixes).
 """
@@ -53,10 +54,6 @@ class Generation(NamedTuple):
     broker_epoch: int = -1
     moves: int = 0
 
-    def is_moved_to(self, later: Generation) -> bool:
-        """Returns whether `later` is this log after a move, and so has all of its records. A recreated log has none of them."""
-        return self.broker_epoch == later.broker_epoch and self.moves < later.moves
-
 
 @attrs.frozen(kw_only=True)
 class FoundLog:
@@ -67,8 +64,6 @@ class FoundLog:
     place: TopicPartition
     topic_id: TopicId
     generation: Generation = attrs.field(factory=Generation)
-    has_moved: bool = False
-    """For a superseded log: whether its successor resulted from a move, and so has all of its records."""
 
     @property
     def path(self) -> str:
@@ -172,16 +167,16 @@ def opening_found(
 def finding_replaced(logs: Iterable[FoundLog]) -> Generator[int, None, list[FoundLog]]:
     """Returns the logs that are superseded by a later generation in another directory."""
     kept: dict[PartitionKey, FoundLog] = {}
-    older: list[tuple[PartitionKey, FoundLog]] = []
+    older: list[FoundLog] = []
     for number, log in enumerate(logs):
         key = PartitionKey(log.topic_id, log.place.partition)
         other = kept.setdefault(key, log)
         if other is not log:
             kept[key], old = (log, other) if log.generation > other.generation else (other, log)
-            older.append((key, old))
+            older.append(old)
         if number % LOGS_PER_STEP == LOGS_PER_STEP - 1:
             yield LOGS_PER_STEP * CHECK_US
-    return [attrs.evolve(log, has_moved=log.generation.is_moved_to(kept[key].generation)) for key, log in older]
+    return older
 
 
 def read_generation(disk: Disk, directory: str) -> Generation:

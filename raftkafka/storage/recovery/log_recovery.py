@@ -134,7 +134,9 @@ class _Opening:
     """The index files without a segment."""
     _index_files: list[bytes] = attrs.field(init=False, factory=list)
     """The transaction indexes before recovery changes them. Only they know of an abort marker that is lost."""
-    _restored_end_offset: int = attrs.field(init=False, default=0)
+    _former_start_offset: int = attrs.field(init=False, default=0)
+    """If older segments are back, the offset at which the log started without them."""
+    _is_restored: bool = attrs.field(init=False, default=False)
 
     def find_files(self) -> None:
         """Lists the segments, and finishes what the previous process left unfinished."""
@@ -168,8 +170,10 @@ class _Opening:
         """
         segments, bounds = self._segments, self.expected.bounds
         knows_files = bounds.first_file_offset != UNKNOWN_OFFSET
+        self._is_restored = bool(bounds.is_restored)
         if knows_files and segments and segments[0].base_offset < bounds.first_file_offset:
-            self._restored_end_offset = max(bounds.start_offset, bounds.restored_end_offset)
+            self._former_start_offset = bounds.start_offset
+            self._is_restored = self._is_restored or segments[0].base_offset < self.log_start_offset
             self.log_start_offset = min(self.log_start_offset, segments[0].base_offset)
         disposal: Disposal = Reason.RETENTION
         if self.is_checked and not knows_files:
@@ -183,8 +187,8 @@ class _Opening:
         disk, segments, epochs = self.disk, self._segments, self._epochs
         if self.expected.needs_scan:
             raise CorruptRecord("the previous process had found damage")
-        if self._restored_end_offset:
-            raise CorruptRecord(f"the segments before offset {self._restored_end_offset} are back")
+        if self._former_start_offset:
+            raise CorruptRecord(f"the segments before offset {self._former_start_offset} are back")
         scanned: CrashRecovery | None = None
         if clean and segments:
             clean = (yield from _load_clean(segments)) and (epochs is not None or _is_empty(segments))
@@ -231,7 +235,7 @@ class _Opening:
         log = self._log_of(found.segments)
         log.epochs.load(self._epochs or [])
         log.epochs.truncate_from_end(log.log_end_offset)
-        log.damage.load(start_offset=log.log_start_offset, end_offset=log.log_end_offset)
+        log.damage.load(start_offset=log.log_start_offset, end_offset=log.log_end_offset, former_start_offset=self._former_start_offset)
         if self.expected.may_be_torn:
             producer_snapshots.delete_after(self.disk, self.directory, log.recovery_point)
         yield from Replay(self.disk, log, self._known_aborts(log)).replaying()
@@ -262,7 +266,7 @@ class _Opening:
     def _log_of(self, segments: Sequence[LogSegment]) -> PartitionLog:
         log = self.new_log(segments=segments, log_start_offset=max(self.log_start_offset, segments[0].base_offset if segments else 0))
         log.deleted_end_offset = self.log_start_offset
-        log.damage.restored_end_offset = self._restored_end_offset or self.expected.bounds.restored_end_offset
+        log.damage.is_restored = self._is_restored
         return log
 
 

@@ -1,0 +1,103 @@
+"""Lets a reader pass a hole with empty batches, as compaction leaves them, and with the transaction markers that the log's state implies.
+
+A follower derives its transaction index from the markers. Without them, a transaction that ended in the hole would stay open there, and the
+producer's next marker would decide it again. The markers decide nothing: they repeat what this log already serves to consumers.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Iterator, Mapping, Sequence
+
+from raftkafka.storage.damage.holes import Hole
+from raftkafka.storage.index import MAX_RELATIVE_OFFSET, AbortedTransaction
+from raftkafka.storage.leader_epochs import LeaderEpochCache
+from raftkafka.storage.producers import ProducerStates
+from raftkafka.storage.record_batch import (
+    NO_TIMESTAMP,
+    ControlType,
+    build_batch,
+    build_end_transaction_marker,
+    patch_offset_and_epoch,
+    read_header,
+    with_header,
+)
+from raftkafka.storage.recovery.producer_replay import BATCHES_PER_STEP, WALK_US
+from raftkafka.storage.segments import SegmentList
+
+MAX_EMPTY_BATCH_OFFSETS = MAX_RELATIVE_OFFSET // 4
+
+
+def finding_open_transactions(segments: SegmentList) -> Generator[int, None, dict[int, set[int]]]:
+    """Returns the producers that have an open transaction before each hole, by its start offset. Raises `CorruptRecord` or `DiskError`."""
+    found: dict[int, set[int]] = {}
+    producer_ids: set[int] = set()
+    if not any(segment.holes for segment in segments):
+        return found
+    for count, item in enumerate((item for segment in segments for item in segment.walk_with_holes()), 1):
+        if count % BATCHES_PER_STEP == 0:
+            yield BATCHES_PER_STEP * WALK_US
+        if not isinstance(item, Hole):
+            _, header = item
+            if header.is_control:
+                producer_ids.discard(header.producer_id)
+            elif header.is_transactional:
+                producer_ids.add(header.producer_id)
+        elif item.start_offset < item.end_offset:
+            found[item.start_offset] = producer_ids
+            producer_ids = set()
+    return found
+
+
+def markers_of(hole: Hole, open_before: set[int], aborts: Sequence[AbortedTransaction], producers: ProducerStates) -> dict[int, bytes]:
+    """Returns the markers of a hole by offset. `aborts` are the entries of the transaction indexes that overlap the hole.
+
+    The offset of a commit marker is not known, so it gets the first free one. If the true marker comes later, it changes nothing.
+    """
+    markers = {
+        entry.last_offset: marker_of(entry.producer_id, ControlType.ABORT, producers)
+        for entry in aborts
+        if entry.last_offset < hole.end_offset
+    }
+    uncommitted = [*producers.open_transactions(), *((entry.producer_id, entry.first_offset) for entry in aborts)]
+    began_before = {producer_id for producer_id, first_offset in uncommitted if first_offset < hole.start_offset}
+    had_marker = {header.producer_id for header in hole.headers if header.is_control}
+    committed = sorted(open_before - began_before, key=lambda producer_id: (producer_id not in had_marker, producer_id))
+    free_offsets = (offset for offset in range(hole.start_offset, hole.end_offset) if offset not in markers)
+    return markers | {offset: marker_of(each, ControlType.COMMIT, producers) for each, offset in zip(committed, free_offsets, strict=False)}
+
+
+def marker_of(producer_id: int, control_type: ControlType, producers: ProducerStates) -> bytes:
+    """Returns a marker with the latest epochs of its producer."""
+    producer = producers.get(producer_id)
+    return build_end_transaction_marker(
+        producer_id=producer_id,
+        producer_epoch=0 if producer is None else producer.producer_epoch,
+        control_type=control_type,
+        coordinator_epoch=0 if producer is None else producer.coordinator_epoch,
+        timestamp=NO_TIMESTAMP if producer is None else producer.last_timestamp,
+    )
+
+
+def covering_batches(markers: Mapping[int, bytes], epochs: LeaderEpochCache, *, start_offset: int, end_offset: int) -> bytes:
+    """Returns the markers within these offsets, and empty batches for all other offsets."""
+    parts: list[bytes] = []
+    next_offset = start_offset
+    for offset in sorted(markers):
+        if start_offset <= offset < end_offset:
+            marker = bytearray(markers[offset])
+            patch_offset_and_epoch(marker, 0, base_offset=offset, leader_epoch=epochs.epoch_at(offset))
+            parts += [*_empty_batches(epochs, start_offset=next_offset, end_offset=offset), bytes(marker)]
+            next_offset = offset + 1
+    parts += _empty_batches(epochs, start_offset=next_offset, end_offset=end_offset)
+    return b"".join(parts)
+
+
+def _empty_batches(epochs: LeaderEpochCache, *, start_offset: int, end_offset: int) -> Iterator[bytes]:
+    """Yields one batch for each leader epoch in the range, so that a follower learns where the epoch begins."""
+    offset = start_offset
+    while offset < end_offset:
+        later_epoch_starts = [start for _, start in epochs.entries if start > offset]
+        next_offset = min(end_offset, offset + MAX_EMPTY_BATCH_OFFSETS, *later_epoch_starts)
+        header = read_header(build_batch([], base_offset=offset, leader_epoch=epochs.epoch_at(offset)))
+        yield bytes(with_header(b"", header._replace(last_offset_delta=next_offset - offset - 1)))
+        offset = next_offset

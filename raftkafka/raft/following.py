@@ -17,7 +17,7 @@ from raftkafka.base.ids import NodeId
 from raftkafka.raft import rejoining
 from raftkafka.raft.effects import LeaderContact, WriteEntries
 from raftkafka.raft.log import Terms
-from raftkafka.raft.messages import AppendRequest, AppendResponse, SnapshotRequest
+from raftkafka.raft.messages import AppendRequest, AppendResponse, SnapshotRequest, SnapshotResponse
 from raftkafka.raft.roles import Follower, Leader
 from raftkafka.raft.snapshots import on_snapshot_request
 from raftkafka.raft.state import RaftState
@@ -93,14 +93,20 @@ def _expect_later_heartbeat(state: RaftState, role: Follower, delay_ms: int) -> 
 
 
 def on_snapshot_from_leader(state: RaftState, source: NodeId, request: SnapshotRequest, now_ms: int) -> None:
-    """Handles a snapshot chunk, unless it comes from a stale leader.
+    """Handles a snapshot chunk, or tells a stale leader the current epoch so that it steps down.
 
-    Late or repeated copy: A chunk from an older epoch is ignored, and so is a snapshot that ends at or below the high watermark. Any other
-    chunk is kept only if it starts where the received bytes end.
+    Late or repeated copy: A chunk from an older epoch is rejected, and a snapshot that ends at or below the high watermark is ignored. Any
+    other chunk is kept only if it starts where the received bytes end.
     """
     role = accept_leader(state, source, request.epoch, now_ms)
     if role is not None:
         on_snapshot_request(state, role, source, request)
+        return
+    # The response names no snapshot and no heartbeat round, because its receiver may be the leader again by now.
+    response = SnapshotResponse(
+        epoch=state.epoch, end_offset=0, next_position=0, directory_id=state.directory_id, round_ms=0, rejoin_id=state.rejoin_id
+    )
+    state.send(source, response)
 
 
 def _check_append(state: RaftState, request: AppendRequest) -> int | None:

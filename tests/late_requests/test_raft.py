@@ -197,6 +197,27 @@ def test_old_snapshot_does_not_replace_newer_entries(cluster: Cluster) -> None:
     assert cluster.summary() == before
 
 
+@covers(SnapshotRequest)
+def test_node_in_a_higher_epoch_catches_up_although_the_leader_sends_it_only_snapshot_chunks(cluster: Cluster) -> None:
+    """Node 3 starts an election that no other node hears of. Only its response to a chunk can tell the leader of the new epoch."""
+    cluster.send_snapshot_to_node_3()
+    cluster.script("isolate 3", "deliver")
+    cluster.state(3).become_unattached(2, deadline_ms=cluster.now_ms + 100, reason="a failed election")
+    cluster.script("heal", "live 5000")
+    assert cluster.members[NodeId(3)].values == list("abcd")
+
+
+@covers(SnapshotRequest, SnapshotResponse)
+def test_rejection_of_a_chunk_from_an_earlier_leadership_changes_nothing(cluster: Cluster) -> None:
+    cluster.send_snapshot_to_node_3()
+    cluster.script("live 1000")
+    cluster.move_leadership_away_and_back()
+    before = cluster.summary(), cluster.replica(3).match_offset, cluster.replica(3).confirmed_ms
+    cluster.redeliver(*cluster.copies(SnapshotRequest))
+    cluster.script("deliver")
+    assert (cluster.summary(), cluster.replica(3).match_offset, cluster.replica(3).confirmed_ms) == before
+
+
 @covers(ObserveRequest)
 def test_request_of_an_observer_that_has_become_a_voter_keeps_its_progress(cluster: Cluster) -> None:
     cluster.script("add-voter 1 4", "live 1000")

@@ -59,6 +59,8 @@ class Inspection:
 
     epoch: int
     voted_for: NodeId | None
+    stored_vote: tuple[int, NodeId | None]
+    """The epoch and the vote in the vote file. `epoch` is higher if the node was killed after it appended entries of a new epoch."""
     is_vote_lost: bool
     initial_voters: VoterSet | None
     snapshot: Snapshot | None
@@ -98,6 +100,7 @@ def inspect_files(disk: Disk, directory: str) -> Inspection:
     return Inspection(
         epoch=epoch,
         voted_for=NodeId(voted_for) if voted_for is not None and epoch == voted_epoch else None,
+        stored_vote=(voted_epoch, voted_for),
         is_vote_lost=bool(vote_loss),
         initial_voters=_read_initial_voters(disk, paths.get(INITIAL_VOTERS_FILE)),
         snapshot=snapshot,

@@ -161,6 +161,7 @@ class RaftStore:
         self._durable_end_offset = log.start_offset
         self._pending_syncs = {segment.path: None for segment in self._segments}
         if found.distrust is None:
+            self.durable_vote = found.stored_vote  # A power failure can still remove the entries that show a higher epoch.
             self.write_vote(found.epoch, found.voted_for)
             disk.delete(f"{directory}/{REJOINING_FILE}")  # It is empty, or the files were put back.
         else:

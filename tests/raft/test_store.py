@@ -156,6 +156,18 @@ def test_epoch_found_only_in_log_is_adopted_without_a_vote() -> None:
     assert (loaded.epoch, loaded.voted_for) == (5, None)
 
 
+def test_epoch_found_only_in_log_is_not_durable_until_the_next_fsync() -> None:
+    """After a kill, the entries of that epoch may be only in the page cache, so the node must not respond in that epoch yet."""
+    disk = SimDisk()
+    opened(disk).write_entries(0, batch(0, 5))
+    disk.kill()
+    store = RaftStore(disk, "raft")
+    assert store.load().epoch == 5
+    assert not store.vote_is_durable
+    persist(disk, store)
+    assert store.vote_is_durable
+
+
 def test_corrupt_vote_file_is_reported() -> None:
     disk = SimDisk()
     opened(disk)

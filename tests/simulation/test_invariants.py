@@ -591,6 +591,10 @@ def test_the_documentation_lists_every_invariant() -> None:
     assert not missing
 
 
+def test_snapshot_of_a_new_leader_is_not_a_voter_change() -> None:
+    voters.changes_wait_for_commit(voter(role=LEADER_ROLE, last_change=2), voter(role=LEADER_ROLE, last_change=-1))
+
+
 def test_vote_after_a_later_leaders_transfer_does_not_violate_leader_stickiness() -> None:
     """The voter follows the leader of epoch 1. The leader of epoch 2, which the voter has never heard from, has told a third node to start
     an election for epoch 3.

@@ -37,8 +37,8 @@ def changes_wait_for_commit(before: RaftView, view: RaftView) -> Breach | None:
     Source: the thesis, 4.1; Ongaro, "bug in single-server membership changes" (2015); KIP-853.
     """
     role = view.role
-    if not isinstance(role, Leader) or before.role is not role or view.last_change == before.last_change:
-        return None
+    if not isinstance(role, Leader) or before.role is not role or view.last_change <= before.last_change:
+        return None  # A snapshot lowers `last_change`, but changes no voter.
     if view.high_watermark > max(before.last_change, role.start_offset):
         return None
     text = phrase("violations.early-voter-change", who=view.node_id, offset=view.last_change, end=view.high_watermark)

@@ -14,8 +14,8 @@ from typing import Any
 import pytest
 
 from raftkafka.base.rules import Rule
-from raftkafka.simulation.components.raft.invariants import Violation
 from raftkafka.simulation.components.raft.simulation import run_seed
+from raftkafka.simulation.world import Violation
 
 SEEDS = int(os.environ.get("RAFT_SEEDS", "20"))
 QUICK_SEEDS = 2
@@ -75,7 +75,7 @@ def test_counting_votes_from_other_directories_is_detected() -> None:
     ids=lambda rule: rule.name.lower(),
 )
 def test_disabled_safety_rule_is_detected(rule: Rule) -> None:
-    with pytest.raises(Violation):
+    with pytest.raises((Violation, AssertionError)):  # Raft's own assertions notice some bugs first.
         _run_seeds(FIRST_FAILING_SEED[rule], None, rule)
 
 

@@ -15,7 +15,7 @@ from raftkafka.transaction.markers import MarkerQueue
 
 pytestmark = pytest.mark.slow
 
-COMPONENTS = ("log", "replication", "controller", "groups", "transactions", "shares", "fetch-sessions")
+COMPONENTS = ("log", "replication", "controller", "raft", "groups", "transactions", "shares", "fetch-sessions")
 
 
 def first_failure(name: str, disabled_rules: Rules = NO_RULES, *, seeds: int = 150) -> Violation | None:
@@ -56,6 +56,12 @@ def test_component_agrees_with_its_model(name: str) -> None:
 )
 def test_search_finds_a_disabled_safety_rule(name: str, rule: Rule) -> None:
     assert first_failure(name, frozenset({rule})) is not None
+
+
+@pytest.mark.essential
+def test_raft_search_finds_the_broken_commit_rule_within_thirty_seeds() -> None:
+    failure = first_failure("raft", frozenset({Rule.COMMIT_ONLY_OWN_EPOCH}), seeds=30)
+    assert failure is not None and failure.invariant == "Q12 commit-own-epoch"
 
 
 def test_log_search_finds_producers_that_never_expire(monkeypatch: pytest.MonkeyPatch) -> None:

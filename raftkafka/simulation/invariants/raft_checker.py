@@ -21,9 +21,9 @@ PAUSE_MS = 400
 
 
 class RaftChecker:
-    """Checks the Raft node of one process. All checkers share `memory`."""
+    """Checks the Raft node of one process. All checkers share `memory`. A simulation of Raft alone has no `components`."""
 
-    def __init__(self, memory: RaftMemory, driver: RaftDriver, components: Components) -> None:
+    def __init__(self, memory: RaftMemory, driver: RaftDriver, components: Components | None = None) -> None:
         self._memory = memory
         self._driver = driver
         self._components = components
@@ -79,7 +79,14 @@ class RaftChecker:
             self._leads(role, view, now_ms)
         elif type(role) is Candidate:
             self._check_votes(role, view)
-        image_offset = self._components.services.image.offset
+        if self._components is not None:
+            self._check_metadata(self._components, view)
+
+    def _check_metadata(self, components: Components, view: RaftView) -> None:
+        image_offset = components.services.image.offset
+        controller = components.controller
+        if type(view.role) is Leader and controller is not None and controller.active:
+            raft.controller_has_caught_up(view, image_offset)
         if image_offset != self._image_offset:
             self._image_offset = image_offset
             raft.applied_is_committed(view, image_offset + 1)
@@ -222,9 +229,6 @@ class RaftChecker:
             timeout_ms = self._check_quorum_ms + AWAKE_MS
             heard_ms = [replica.contact_ms for replica in role.replicas.values() if replica.is_voter]
             raft.check_quorum(view, heard_ms, now_ms, timeout_ms)
-        controller = self._components.controller
-        if controller is not None and controller.active:
-            raft.controller_has_caught_up(view, self._components.services.image.offset)
 
     def _note_transfer(self, role: Leader, epoch: int) -> None:
         if role.transfer is not None and role.transfer.timeout_now_sent:

@@ -2,6 +2,9 @@
 
 To add a search, write a function that runs one seed and add a row to `SEARCHES`. The command then gives the search its share of the CPU
 time, reports its failures, and runs it alone with `--only NAME`.
+
+The weights are percentages. A search gets more time if it keeps reaching new code, and at least the time that it needs for its planted
+bugs. The section "CPU time" of docs/internals/search.md has the measurements.
 """
 
 from __future__ import annotations
@@ -19,13 +22,13 @@ from raftkafka.simulation.components import (
     share_search,
     transaction_search,
 )
-from raftkafka.simulation.components.raft import simulation as raft_simulation
+from raftkafka.simulation.components.raft import short_run as raft_short_run
 from raftkafka.simulation.components.replication import walk as replication_walk
 from raftkafka.simulation.disk_cases import simulated as disk_cases
 
 CLUSTER = "cluster"
 """The name of the search of whole clusters, which runs the profile `search`."""
-CLUSTER_WEIGHT = 60
+CLUSTER_WEIGHT = 55
 
 
 @attrs.frozen(kw_only=True)
@@ -41,13 +44,13 @@ class Search:
 
 
 SEARCHES: Mapping[str, Search] = {
-    "log": Search(run=log_search.run_seed, weight=10, seeds_per_job=20),
-    "replication": Search(run=replication_walk.run_seed, weight=12, seeds_per_job=8),
-    "controller": Search(run=controller_search.run_seed, weight=6, seeds_per_job=15),
-    "raft": Search(run=raft_simulation.search_seed, weight=6),
-    "groups": Search(run=group_search.run_seed, weight=7, seeds_per_job=20),
-    "transactions": Search(run=transaction_search.run_seed, weight=3, seeds_per_job=30),
-    "shares": Search(run=share_search.run_seed, weight=3, seeds_per_job=25),
-    "fetch-sessions": Search(run=fetch_session_search.run_seed, weight=2, seeds_per_job=25),
-    "disks": Search(run=disk_cases.run_seed, weight=15),
+    "log": Search(run=log_search.run_seed, weight=5, seeds_per_job=20),
+    "replication": Search(run=replication_walk.run_seed, weight=8, seeds_per_job=8),
+    "controller": Search(run=controller_search.run_seed, weight=2, seeds_per_job=15),
+    "raft": Search(run=raft_short_run.run_seed, weight=10, seeds_per_job=10),
+    "groups": Search(run=group_search.run_seed, weight=4, seeds_per_job=20),
+    "transactions": Search(run=transaction_search.run_seed, weight=1, seeds_per_job=30),
+    "shares": Search(run=share_search.run_seed, weight=1, seeds_per_job=25),
+    "fetch-sessions": Search(run=fetch_session_search.run_seed, weight=1, seeds_per_job=25),
+    "disks": Search(run=disk_cases.run_seed, weight=13),
 }

@@ -21,7 +21,6 @@ class SimNode:
         self.lost_disks = 0
         self.driver: RaftDriver | None = None
         self.incarnation = 0
-        self.durable_end_offset = 0
         self.values: list[bytes] = []
         self.applied = 0
         self.applied_epoch = 0
@@ -45,11 +44,3 @@ class SimNode:
     def state(self) -> RaftState:
         assert self.driver is not None
         return self.driver.state
-
-    def note_durable(self) -> None:
-        """Records the voter sets and how much of the log would survive a power failure now."""
-        assert self.driver is not None
-        self.sets_seen = (self.state.history.current, self.state.history.before_last_change)
-        if self.driver.store.durable_writes:
-            self.durable_end_offset = self.driver.store.durable_end_offset
-        self.durable_end_offset = min(self.durable_end_offset, self.state.log.end_offset)

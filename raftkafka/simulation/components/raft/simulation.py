@@ -28,14 +28,16 @@ from raftkafka.raft.codec import decode_message, encode_message
 from raftkafka.raft.driver import RaftDriver
 from raftkafka.raft.effects import Committed, DriverEffect, SendMessage, SnapshotLoaded
 from raftkafka.raft.membership import VoterChangeRejected
-from raftkafka.raft.messages import Entry, EntryKind
+from raftkafka.raft.messages import Entry, EntryKind, VoteRequest, VoteResponse
 from raftkafka.raft.node import NotLeader
 from raftkafka.raft.roles import Leader
-from raftkafka.raft.voters import Voter
-from raftkafka.simulation.components.raft.invariants import Invariants, Violation, require
+from raftkafka.raft.voters import Voter, VoterSet
 from raftkafka.simulation.components.raft.sim_node import SimNode
 from raftkafka.simulation.components.raft.swarm import Swarm
 from raftkafka.simulation.components.raft.wiping import format_disk, has_majority, join_often, wipe_one
+from raftkafka.simulation.components.walk import require
+from raftkafka.simulation.invariants.memory import RaftMemory
+from raftkafka.simulation.invariants.raft_checker import RaftChecker, voters_view
 from raftkafka.unsafe_decisions import decisions_without
 
 FAULTS_MS = 8_000
@@ -85,21 +87,26 @@ class Simulation:
         if self.swarm.wipes:
             for node in self.nodes.values():
                 format_disk(node, self.voters if node.node_id in voters else {})
-        self.invariants = Invariants(self.voters, self.nodes)
+        self.memory = RaftMemory(voters_view(self.voters))
+        self._checkers: dict[NodeId, RaftChecker] = {}
+        self._committed_voters: dict[int, VoterSet] = {}
 
     # -- the run
 
     def run(self) -> None:
         """Runs both phases. Raises `Violation` if an invariant fails."""
+        self._begin()
+        self._run_until(self.now_ms + FAULTS_MS)
+        self._heal()
+        self._run_until(self.now_ms + HEALED_MS)
+        self._check_progress()
+
+    def _begin(self) -> None:
         self.start_all()
         if self.swarm.wipes:
             join_often(self)
         self.after(self.swarm.fault_every_ms, self._fault)
         self.after(1, self._propose_often)
-        self._run_until(self.now_ms + FAULTS_MS)
-        self._heal()
-        self._run_until(self.now_ms + HEALED_MS)
-        self._check_progress()
 
     def start_all(self) -> None:
         for node in self.nodes.values():
@@ -166,12 +173,13 @@ class Simulation:
                     node.driver.add_contact(contact)
         node.driver.start(self.now_ms)
         self.log(f"start {node.node_id}")
-        self.invariants.check_started(node)
+        self._checkers[node.node_id] = RaftChecker(self.memory, node.driver)
         self.process_effects(node)
 
     def stop(self, node: SimNode, *, power_failure: bool) -> None:
         self.log(f"{'power off' if power_failure else 'kill'} {node.node_id}")
         node.driver = None
+        self._checkers[node.node_id].ended()
         if power_failure:
             node.disk.crash(self.rng)
         else:
@@ -196,11 +204,11 @@ class Simulation:
 
     def process_effects(self, node: SimNode) -> None:
         assert node.driver is not None
-        for effect in node.driver.drain():
-            self.invariants.check_effect(node, effect)
+        effects = node.driver.drain()
+        self._checkers[node.node_id].check(self.now_ms)
+        for effect in effects:
             self._execute(node, effect)
-        node.note_durable()
-        self.invariants.check_state(node)
+        node.sets_seen = (node.state.history.current, node.state.history.before_last_change)
         deadline_ms = node.driver.next_deadline_ms()
         self.after(max(deadline_ms - self.now_ms, 0), self._guarded_tick(node, deadline_ms))
 
@@ -218,6 +226,7 @@ class Simulation:
     def _execute(self, node: SimNode, effect: DriverEffect) -> None:
         match effect:
             case SendMessage(to=to):
+                self._check_vote(node, effect)
                 self._send(node, to, effect)
             case Persist():
                 delay_ms = self.rng.randint(1, self.swarm.persist_ms if self.faults else 2)
@@ -230,18 +239,34 @@ class Simulation:
                 node.applied = end_offset
                 node.applied_epoch = epoch
                 node.snapshot_at = end_offset
-                committed = [e.data for e in self.invariants.committed[:end_offset] if e.kind is EntryKind.DATA]
-                require(node.values == committed, f"Q8: the snapshot of node {node.node_id} differs from what was committed")
+                committed = [e.data for e in self.memory.committed[:end_offset] if e is not None and e.kind is EntryKind.DATA]
+                require(node.values == committed, "Q8", f"the snapshot of node {node.node_id} differs from what was committed")
                 self.log(f"{node.node_id} loaded the snapshot at {end_offset}")
             case _:
                 self.log(f"{node.node_id} {effect}")
+
+    def _check_vote(self, node: SimNode, effect: SendMessage) -> None:
+        """Checks a vote when it is sent. `RaftChecker` sees only the votes that a candidate counts."""
+        match effect.message:
+            case VoteRequest(pre_vote=False, epoch=epoch):
+                candidate = node.node_id
+            case VoteResponse(pre_vote=False, granted=True, request_epoch=epoch):
+                candidate = effect.to
+            case _:
+                return
+        first = self.memory.votes.setdefault((node.identity, epoch), candidate)
+        require(first == candidate, "Q11", f"node {node.node_id} voted for {first} and for {candidate} in epoch {epoch}")
 
     def _persist(self, node: SimNode, driver: RaftDriver, effect: Persist) -> None:
         node.disk.persist(effect)
         driver.persisted(effect.token, self.now_ms)
 
     def _apply(self, node: SimNode, entries: tuple[Entry, ...]) -> None:
-        require(entries[0].offset == node.applied, f"Q18: node {node.node_id} was handed {entries[0].offset} after {node.applied}")
+        require(entries[0].offset == node.applied, "Q18", f"node {node.node_id} was handed {entries[0].offset} after {node.applied}")
+        end_offset = node.state.high_watermark
+        if voters := node.state.history.at(end_offset):  # A node that was formatted without voters may not know any yet.
+            first = self._committed_voters.setdefault(end_offset, voters)
+            require(voters == first, "Q8", f"node {node.node_id} has the voters {voters} at offset {end_offset}, but another had {first}")
         node.values += [entry.data for entry in entries if entry.kind is EntryKind.DATA]
         node.applied, node.applied_epoch = entries[-1].offset + 1, entries[-1].epoch
         if isinstance(node.state.role, Leader):
@@ -256,8 +281,10 @@ class Simulation:
     # -- the network
 
     def _send(self, node: SimNode, to: NodeId, effect: SendMessage) -> None:
-        self.log(f"{node.node_id} -> {to} {effect.message}")
+        if self._trace is not None:  # Formatting a message takes longer than handling it.
+            self.log(f"{node.node_id} -> {to} {effect.message}")
         encoded = msgpack.packb(encode_message(effect.message))
+        self.digest.update(encoded)
         for _ in self._copies():
             delay_ms = self.rng.randint(1, self.swarm.delay_ms if self.faults else 2)
             self.after(delay_ms, lambda: self._deliver(node.node_id, to, encoded))
@@ -364,18 +391,18 @@ class Simulation:
 
     def _check_progress(self) -> None:
         leaders = [node for node in self.running() if isinstance(node.state.role, Leader)]
-        require(len(leaders) == 1, f"liveness: {len(leaders)} leaders after the faults ended")
-        committed_before = len(self.invariants.committed)
+        require(len(leaders) == 1, "liveness", f"{len(leaders)} leaders after the faults ended")
+        committed_before = len(self.memory.committed)
         self._propose(leaders[0], 3)
         self.quiet = True
         self._run_until(self.now_ms + QUIET_MS)
-        require(len(self.invariants.committed) > committed_before, "liveness: nothing is committed after the faults ended")
+        require(len(self.memory.committed) > committed_before, "liveness", "nothing is committed after the faults ended")
         applied = {node.node_id: node.applied for node in self.nodes.values()}
-        require(set(applied.values()) == {leaders[0].state.log.end_offset}, f"liveness: not all nodes have all of the log: {applied}")
+        require(set(applied.values()) == {leaders[0].state.log.end_offset}, "liveness", f"not all nodes have all of the log: {applied}")
         committed_values = set(leaders[0].values)
-        require(all(value in committed_values for value in self.acknowledged), "Q4: an acknowledged value was lost")
+        require(all(value in committed_values for value in self.acknowledged), "Q4", "an acknowledged value was lost")
         voters, wiped = leaders[0].state.voters, [node for node in self.nodes.values() if node.lost_disks]
-        require(all(node.node_id in voters and node.state.is_voter for node in wiped), f"liveness: a wiped node has no vote: {voters}")
+        require(all(node.node_id in voters and node.state.is_voter for node in wiped), "liveness", f"a wiped node has no vote: {voters}")
 
 
 SWARMS: dict[str, Callable[[random.Random], Swarm]] = {"changing": Swarm.draw_changing, "wiping": Swarm.draw_wiping}
@@ -383,21 +410,15 @@ SWARMS: dict[str, Callable[[random.Random], Swarm]] = {"changing": Swarm.draw_ch
 
 
 def run_seed(seed: int, kind: str | None = None, *, disabled_rules: frozenset[Rule] = frozenset()) -> Simulation:
-    """Runs one seed with a profile from `SWARMS`. Any failed assertion is raised as a `Violation` that names the seed."""
+    """Runs one seed with a profile from `SWARMS`. A note on any exception names the seed."""
     swarm = SWARMS[kind](random.Random(seed)) if kind is not None else None
     simulation = Simulation(seed, swarm=swarm, disabled_rules=disabled_rules)
     try:
         simulation.run()
-    except AssertionError as error:
-        kind = "" if isinstance(error, Violation) else f"{type(error).__name__}: "
-        raise Violation(f"seed {seed} at {simulation.now_ms} ms: {kind}{error}") from error
+    except Exception as error:
+        error.add_note(f"seed {seed} at {simulation.now_ms} ms")
+        raise
     return simulation
-
-
-def search_seed(seed: int, disabled_rules: frozenset[Rule]) -> None:
-    """Runs one seed of `raftkafka sim-search`, whose seeds take the profiles in turn."""
-    kinds = (None, *SWARMS)
-    run_seed(seed, kinds[seed % len(kinds)], disabled_rules=disabled_rules)
 
 
 def main(arguments: list[str]) -> None:

@@ -57,3 +57,18 @@ class Swarm:
         swarm = cls.draw_changing(rng)
         changes = swarm.voter_changes / 2 if rng.random() < 0.5 else 0.0
         return attrs.evolve(swarm, voters=rng.choice((3, 3, 5)), voter_changes=changes, wipes=rng.choice((0.2, 0.5)))
+
+    @classmethod
+    def draw_short(cls, rng: random.Random) -> Swarm:
+        """Returns a profile for `short_run.py`, which has few entries, small snapshots, and also even numbers of voters."""
+        swarm = rng.choice((cls.draw, cls.draw_changing, cls.draw_wiping))(rng)
+        return attrs.evolve(
+            swarm,
+            voters=rng.choice((1, 2, 3, 3, 3, 3, 4, 5)),
+            observers=min(swarm.observers, rng.choice((1, 2))),
+            delay_ms=rng.choice((2, 10, 50)),
+            persist_ms=rng.choice((1, 10, 100)),
+            fault_every_ms=rng.choice((100, 300, 3000)),
+            propose_every_ms=rng.choice((30, 200, 1000)),
+            snapshot_every=rng.choice((2, 10, 10_000)),
+        )

@@ -17,9 +17,9 @@ from raftkafka.raft.node import NotLeader
 from raftkafka.raft.roles import Follower, Leader
 from raftkafka.raft.store import INITIAL_VOTERS_FILE, encode_initial_voters
 from raftkafka.raft.voters import Voter, VoterSet
-from raftkafka.simulation.components.raft.invariants import Invariants
 from raftkafka.simulation.components.raft.sim_node import SimNode
 from raftkafka.simulation.disk import SimDisk
+from raftkafka.simulation.invariants.memory import RaftMemory
 
 JOIN_EVERY_MS = 50
 
@@ -30,8 +30,7 @@ class SimCluster(Protocol):
     rng: random.Random
     now_ms: int
     nodes: dict[NodeId, SimNode]
-    voters: dict[NodeId, Voter]
-    invariants: Invariants
+    memory: RaftMemory
     wipes: int
 
     def running(self) -> list[SimNode]: ...
@@ -55,10 +54,8 @@ def wipe_one(sim: SimCluster) -> None:
     if node.driver is not None:
         sim.stop(node, power_failure=True)
     sim.log(f"wipe {node.node_id}")
-    sim.invariants.disk_lost(node)
     sim.wipes += 1
     node.lost_disks += 1
-    node.durable_end_offset = 0
     node.disk = SimDisk()
     format_disk(node, {})
 
@@ -78,8 +75,8 @@ def _sets_in_force(sim: SimCluster) -> list[VoterSet]:
 
     A node that was formatted without voters also has an empty set, which is never in effect.
     """
-    sets: list[VoterSet] = [sim.invariants.voters, sim.voters] if not sim.invariants.committed else [sim.invariants.voters]
-    return sets + [voters for node in sim.nodes.values() for voters in node.sets_seen if voters]
+    last_used = {node_id: Voter(directory_id=directory_id) for node_id, directory_id in sim.memory.voters}
+    return [last_used, *(voters for node in sim.nodes.values() for voters in node.sets_seen if voters)]
 
 
 def join_often(sim: SimCluster) -> None:

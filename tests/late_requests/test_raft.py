@@ -218,6 +218,21 @@ def test_rejection_of_a_chunk_from_an_earlier_leadership_changes_nothing(cluster
     assert (cluster.summary(), cluster.replica(3).match_offset, cluster.replica(3).confirmed_ms) == before
 
 
+@covers(AppendResponse)
+def test_late_rejection_does_not_make_the_leader_resend_from_inside_a_batch(cluster: Cluster) -> None:
+    """A follower rejects a request from an earlier epoch although their logs match, so the response shows no divergence."""
+    batch_start = cluster.state(1).log.end_offset
+    cluster.script("isolate 3", "propose 1 x y z", "deliver", "heal")
+    end_offset = cluster.state(1).log.end_offset
+    source, to, response = next(each for each in cluster.copies(AppendResponse) if each[0] == 3)
+    assert isinstance(response, AppendResponse)
+    rejection = attrs.evolve(
+        response, accepted=False, base_offset=end_offset, end_offset=end_offset, diverging_epoch=1, diverging_end_offset=end_offset
+    )
+    cluster.redeliver((source, to, rejection))
+    assert cluster.replica(3).next_offset == batch_start
+
+
 @covers(ObserveRequest)
 def test_request_of_an_observer_that_has_become_a_voter_keeps_its_progress(cluster: Cluster) -> None:
     cluster.script("add-voter 1 4", "live 1000")

@@ -1,0 +1,185 @@
+"""Tests a rolling upgrade from release 0.6.0 under load while replicas have holes.
+
+The two versions repair a hole differently. A node of 0.6.0 requests the missing offsets with an API that later versions lack, and its
+controller does not mark a damaged replica.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+from confluent_kafka import KafkaError, Message, Producer
+
+from raftkafka.cluster.threads import BackgroundThread
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
+from tests.cluster.real_cluster import RealCluster
+from tests.released import damage
+from tests.released.damage import Records
+from tests.released.releases import checkout, running_from
+from tests.sweeps import with_sweep
+
+pytestmark = [pytest.mark.cluster, pytest.mark.long]
+
+SETTINGS = {"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1"}
+REPLICAS = {f"replicas-{''.join(map(str, order))}": order for order in ((1, 2, 3), (1, 3, 2), (2, 1, 3), (2, 3, 1), (3, 1, 2), (3, 2, 1))}
+"""With every order of the replicas, the second upgraded node follows both an old and a new leader."""
+INTERVAL_S = 0.02
+
+
+class Writer:
+    """An idempotent producer that appends to all topics until `close`."""
+
+    def __init__(self, cluster: RealCluster) -> None:
+        self.errors: list[KafkaError] = []
+        self.acknowledged: Records = {topic: {} for topic in REPLICAS}
+        settings = {"enable.idempotence": True, "reconnect.backoff.max.ms": 100, "log_level": 0}
+        self._producer = Producer({"bootstrap.servers": cluster.bootstrap, **settings})
+        self._is_closing = threading.Event()
+        self._thread = BackgroundThread(self._produce, name="writer")
+        self._thread.start()
+
+    def wait_for_acks(self) -> None:
+        goals = {topic: len(records) + 20 for topic, records in self.acknowledged.items()}
+        wait_until(lambda: all(len(self.acknowledged[topic]) >= goal for topic, goal in goals.items()), what="acks in every topic")
+
+    def close(self) -> None:
+        self._is_closing.set()
+        self._thread.join()
+
+    def finish(self) -> Records:
+        """Returns the acknowledged records, and fails unless these are all that were sent."""
+        self.close()
+        assert (self._producer.flush(TIMEOUT_S), self.errors) == (0, [])
+        return self.acknowledged
+
+    def _produce(self) -> None:
+        number = 0
+        while not self._is_closing.wait(INTERVAL_S):
+            number += 1
+            for topic in REPLICAS:
+                self._producer.produce(topic, f"load-{number}", partition=0, on_delivery=self._delivered)
+            self._producer.poll(0)
+
+    def _delivered(self, error: KafkaError | None, message: Message) -> None:
+        if error is not None:
+            self.errors.append(error)
+            return
+        assert message.offset() not in self.acknowledged[message.topic()], "two records were acknowledged with the same offset"
+        self.acknowledged[message.topic()][message.offset()] = message.value().decode()
+
+
+@pytest.fixture
+def cluster(tmp_path: Path) -> Iterator[RealCluster]:
+    with contextlib.closing(RealCluster(tmp_path / "home", settings=SETTINGS)) as cluster:
+        yield cluster
+
+
+def make_holes(cluster: RealCluster, node_id: int) -> None:
+    for topic in REPLICAS:
+        directory = damage.directory_of(cluster, node_id, topic)
+        damage.remove_marker_segments(directory)
+        damage.corrupt_batch(directory, 9, 0)
+
+
+def upgrade(
+    cluster: RealCluster,
+    plan: str,
+    *,
+    readable: Records,
+    committed: Records,
+    while_down: Callable[[int], None] = lambda node_id: None,
+    after_start: Callable[[], None] = lambda: None,
+) -> Records:
+    """Upgrades one node at a time under load, and returns the records of that load. `make roll` restarts the controller last."""
+    controller_id = cluster.controller_id()
+    order = sorted(cluster.node_ids, key=lambda node_id: node_id == controller_id, reverse=plan == "controller-first")
+    with contextlib.closing(Writer(cluster)) as writer:
+        writer.wait_for_acks()
+        for node_id in order:
+            (cluster.kill if plan == "killed" else cluster.stop)(node_id)
+            while_down(node_id)
+            writer.wait_for_acks()
+            cluster.start(node_id)
+            cluster.wait_healed()
+            after_start()
+            writer.wait_for_acks()
+            found = damage.read(cluster, readable)
+            filled = {topic: {offset: value for offset, value in found[topic].items() if "load" not in value} for topic in found}
+            assert damage.wrong_records(filled, readable=readable, committed=committed) == [], f"after the upgrade of node {node_id}"
+        return writer.finish()
+
+
+def joined(first: Records, second: Records) -> Records:
+    return {topic: first[topic] | second[topic] for topic in first}
+
+
+@pytest.mark.parametrize("plan", with_sweep(["controller-last", "controller-first", "killed"], sample=["controller-last"]))
+def test_each_node_repairs_a_hole_that_it_got_while_it_was_down(plan: str, cluster: RealCluster, tmp_path: Path) -> None:
+    """The first node has an old controller and old leaders, and the last node has only new ones."""
+    with running_from(checkout("0.6.0", tmp_path / "old"), cluster):
+        cluster.up()
+    committed = damage.fill(cluster, REPLICAS)
+
+    written = upgrade(
+        cluster,
+        plan,
+        readable=committed,
+        committed=committed,
+        while_down=lambda node_id: make_holes(cluster, node_id),
+        after_start=lambda: damage.wait_for_holes_only_in(cluster, ()),
+    )
+
+    everything = joined(committed, written)
+    assert damage.wrong_records_of_any_replica(cluster, readable=everything, committed=everything) == []
+
+
+@pytest.mark.sweep
+@pytest.mark.parametrize("plan", ["controller-last", "controller-first", "killed"])
+def test_a_hole_in_every_replica_does_not_stop_the_upgrade(plan: str, cluster: RealCluster, tmp_path: Path) -> None:
+    with running_from(checkout("0.6.0", tmp_path / "old"), cluster):
+        cluster.up()
+        committed = damage.fill(cluster, REPLICAS)
+        cluster.stop(*cluster.node_ids)
+        for node_id in cluster.node_ids:
+            make_holes(cluster, node_id)
+        cluster.start(*cluster.node_ids)
+    readable = damage.read(cluster, committed)
+    assert damage.wrong_records(readable, readable=readable, committed=committed) == []
+    cluster.wait_healed()
+
+    written = upgrade(cluster, plan, readable=readable, committed=committed)
+
+    readable, committed = joined(readable, written), joined(committed, written)
+    if damage.holes_of(cluster):  # A node that has fetched the stand-ins of an old leader has no hole any more.
+        assert damage.wrong_records(damage.read(cluster, readable), readable=readable, committed=committed) == []
+        damage.accept_loss(cluster)
+    assert damage.wrong_records_of_any_replica(cluster, readable=readable, committed=committed) == []
+
+
+@pytest.mark.sweep
+def test_a_hole_that_only_an_upgraded_node_can_fill_is_repaired_when_the_upgrade_ends(cluster: RealCluster, tmp_path: Path) -> None:
+    """An old node cannot read from a new one, so a new follower of a damaged old leader stays out of sync until that leader is upgraded."""
+    source = checkout("0.6.0", tmp_path / "old")
+    with running_from(source, cluster):
+        cluster.up()
+    committed = damage.fill(cluster, REPLICAS)
+    cluster.stop(1)
+    cluster.start(1)
+    cluster.wait_healed()
+    cluster.stop(2, 3)
+    for node_id in (2, 3):
+        make_holes(cluster, node_id)
+    with running_from(source, cluster):
+        cluster.start(2, 3)
+    damage.make_leader(cluster, 3, REPLICAS)
+
+    for node_id in (2, 3):
+        cluster.stop(node_id)
+        cluster.start(node_id)
+
+    damage.wait_for_holes_only_in(cluster, ())
+    assert damage.wrong_records_of_any_replica(cluster, readable=committed, committed=committed) == []

@@ -26,3 +26,7 @@ class Hole:
     @property
     def has_bytes(self) -> bool:
         return self.position < self.end_position
+
+    @property
+    def may_have_markers(self) -> bool:
+        return not self.headers or any(header.is_control for header in self.headers)

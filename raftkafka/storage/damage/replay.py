@@ -49,7 +49,9 @@ class Replay:
                 producer_snapshots.write(disk, log.directory, self._producers, segment.base_offset)
             yield from self._replaying_segment(segment)
             yield SEGMENT_US
-        self._aborts |= {entry.last_offset: entry for entry in self._known_aborts if entry.last_offset >= intact_end_offset}
+        for entry in self._known_aborts:
+            if entry.last_offset >= intact_end_offset and not self._began_earlier(entry, holes):
+                self._aborts[entry.last_offset] = entry
         self._replace_indexes()
         log.epochs.clear()
         log.epochs.extend(self._epochs.entries)
@@ -57,6 +59,14 @@ class Replay:
         yield from log.reloading_producers()
         log.damage.open_before = yield from finding_open_transactions(log.segments)
         log.indexes_rebuilt()
+
+    def _began_earlier(self, known: AbortedTransaction, holes: Sequence[Hole]) -> bool:
+        """Returns whether the batches prove that an entry omits the start of its transaction. Release 0.6.0 omitted corrupt batches."""
+        replayed = self._aborts.get(known.last_offset)
+        if replayed is None or replayed.first_offset >= known.first_offset:
+            return False
+        between = [hole for hole in holes if replayed.first_offset < hole.end_offset and hole.start_offset < known.first_offset]
+        return not any(hole.may_have_markers for hole in between)
 
     def _replaying_segment(self, segment: LogSegment) -> Generator[int, None, None]:
         for count, item in enumerate(segment.walk_with_holes(), 1):

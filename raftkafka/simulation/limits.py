@@ -64,7 +64,6 @@ SMALL_LIMITS: Mapping[str, tuple[int, ...]] = {
     "MAX_INLINE_REPLAY_BYTES": (1, 100),
     "MAX_PENDING_WRITES": (1,),
     "MAX_PREFERRED_ELECTIONS": _FEW,
-    "MAX_REPAIRS": (1,),
     "MAX_REPLICAS_PER_REQUEST": _FEW,
     "MAX_REPORTED": _FEW,
     "MAX_ROLES_AT_ONCE": (1, 2),
@@ -82,7 +81,7 @@ SMALL_LIMITS: Mapping[str, tuple[int, ...]] = {
     "INDEX_WRITTEN_BYTES": _SOME_BYTES,
     "LOAD_CHUNK_BYTES": _SOME_BYTES,
     "MAX_BATCH_BYTES": _SOME_BYTES,
-    "MAX_PATCH_BYTES": _SOME_BYTES,
+    "COPY_CHUNK_BYTES": _SOME_BYTES,
     "MIN_COLUMN_RECORDS": (2, 3),
     "READ_BYTES": _SOME_BYTES,
     "READ_CHUNK_BYTES": _SOME_BYTES,
@@ -110,7 +109,6 @@ SMALL_LIMITS: Mapping[str, tuple[int, ...]] = {
     "_LEAF_SIZE": (1, 2),
     # Timeouts that are longer than a run.
     "ACKNOWLEDGEMENT_TIMEOUT_MS": (1_000,),
-    "DISK_RETRY_MS": (500,),
     "NEW_MEMBER_JOIN_TIMEOUT_MS": (20_000,),
     "REPLY_TIMEOUT_MS": (5_500,),
     # Counters that wrap around or run out.

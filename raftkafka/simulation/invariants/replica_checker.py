@@ -91,7 +91,7 @@ class ReplicaChecker:
                 self._moved(partition, replica)
             view = self._view(partition, replica.name)
             mirror = replica.memory.mirrors.get(self._node_id)
-            if mirror is not None and mirror.has_holes and replica.view is not None and view.is_online:  # A repair moves neither end.
+            if mirror is not None and partition.log.damage.holes and replica.view is not None and view.is_online:  # It moves neither end.
                 self._read_log(partition, view, replica.memory, is_first=False)
             if view != replica.view:
                 replica.view = view
@@ -152,6 +152,7 @@ class ReplicaChecker:
         before = memory.views.get(self._node_id)
         memory.views[self._node_id] = view
         truncated = before is None or view.log_end_offset < before.log_end_offset
+        had_holes = self._node_id in memory.mirrors and memory.mirrors[self._node_id].has_holes
         if self._compacts and partition.log.config.compact:
             memory.is_compacted = True
         ends = (view.log_start_offset, view.log_end_offset)
@@ -166,8 +167,8 @@ class ReplicaChecker:
         if before is None or before.partition_epoch != view.partition_epoch or before.leads != view.leads:
             self._check_epochs(before, view, memory)
         moved = view.high_watermark != (before.high_watermark if before is not None else -1)
-        if moved:
-            self._high_watermark_moved(before, view, memory)
+        if moved:  # A damaged replica may truncate committed records. Other invariants check that it has left the ISR and the ELR.
+            self._high_watermark_moved(None if truncated and had_holes else before, view, memory)
         if view.leads:
             self._leads(replica, view, log_or_commit_changed=truncated or moved)
             mirror = memory.mirrors.get(self._node_id)

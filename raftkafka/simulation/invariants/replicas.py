@@ -223,7 +223,8 @@ def _starts_after(mirror: LogMirror, batch: Batch) -> bool:
 
 @invariant("D7", "applied-high-watermark-monotonic")
 def high_watermark_monotonic(before: ReplicaView, view: ReplicaView, memory: PartitionMemory) -> Breach | None:
-    """A replica's high watermark never decreases while its broker's process keeps running, except after an unclean election.
+    """A replica's high watermark never decreases while its broker's process keeps running, except after an unclean election, or when a
+    damaged replica fetches its records again.
 
     Hazard: committed records become uncommitted again, so consumers can no longer read records that they have already seen.
     Source: KAFKA-8325.

@@ -56,6 +56,11 @@ def _corrupt_records(directory: Path) -> None:
     corrupt_batch(directory, 6, 1)
 
 
+def _corrupt_and_remove(directory: Path) -> None:
+    _corrupt_records(directory)
+    remove_segments(directory, 9)  # Otherwise a follower would not scan its log at startup.
+
+
 def _corrupt_markers(directory: Path) -> None:
     corrupt_batch(directory, damage.ABORT_MARKER_SEGMENT, 1)
     corrupt_batch(directory, damage.COMMIT_MARKER_SEGMENT, 1)
@@ -80,7 +85,7 @@ def _remove_oldest(directory: Path) -> None:
 
 
 HEALTHY: Mapping[str, Damage] = {
-    "patched": {1: remove_marker_segments, 2: _corrupt_records, 3: _remove_oldest},
+    "patched": {1: remove_marker_segments, 2: _corrupt_and_remove, 3: _remove_oldest},
     "garbage-at-the-end": {1: _append_garbage},
     "oldest-missing": _everywhere(_remove_oldest),
     "stand-ins-for-oldest": {1: _remove_oldest, 2: _remove_oldest, 3: remove_replica},

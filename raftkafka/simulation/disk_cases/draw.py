@@ -143,13 +143,16 @@ def _during_reassignment(layout: Case, rng: random.Random) -> Case:
 
 def _during_compaction(layout: Case, rng: random.Random) -> Case:
     """Every replica has every tombstone and marker before it stops, because the others may remove those while it is down."""
-    layout = attrs.evolve(layout, cleaner_backoff_ms=rng.choice((100, 1_000, 3_000)))
+    backoff_ms = rng.choice((100, 1_000, 2_000))
+    layout = attrs.evolve(layout, cleaner_backoff_ms=backoff_ms)
     damages = _partition_damages(layout, rng)
     steps = [*_history(layout, rng, damages), *(EndTransaction(producer=each, commits=rng.random() < 0.5) for each in PRODUCERS)]
-    steps += [Write(batch_count=10), Write(batch_count=4, deletes_keys=True), Write(batch_count=rng.randint(8, 16))]
-    stopped = _nodes_to_stop(layout, damages, rng)
-    steps += [*_stops(stopped, rng), *damages, *_gap(rng.choice(START_GAPS_MS)), *_starts(stopped, rng)]
-    return _case(layout, _without_power_failures(steps))
+    steps += [Write(batch_count=8), *[Write(batch_count=5), Write(batch_count=1, deletes_keys=True)] * 4, Write(batch_count=18)]
+    if len(layout.replicas) > layout.min_isr and rng.random() < 0.7:  # The others remove tombstones that this replica still needs.
+        cleaning = Wait(duration_ms=backoff_ms + 700)
+        steps += [*_stops([damages[0].node_id], rng), cleaning, Write(batch_count=18), cleaning]
+    stopped = sorted({damages[0].node_id, *_nodes_to_stop(layout, damages, rng)})
+    return _case(layout, _without_power_failures([*steps, *_stops(stopped, rng), *damages, *_starts(stopped, rng)]))
 
 
 def _on_full_disks(layout: Case, rng: random.Random) -> Case:

@@ -10,6 +10,7 @@ Invariants
 from __future__ import annotations
 
 import enum
+import math
 from collections.abc import Callable, Collection, Iterable, Mapping
 
 import attrs
@@ -109,9 +110,8 @@ class Ledger:
                 own = (each for each in markers if each.producer_id == transaction.producer_id and each.base_offset > offset)
                 transaction.marker = next(own, None)
 
-    def accept_loss(self, leader: StoredLog, *, after_damage: StoredLog) -> None:
-        """Expects only what the leader has, or had after the damage. It must have the best log, so a batch beyond its end stays."""
-        end_offset = max((batch.end_offset for batch in leader.batches), default=0)
+    def accept_loss(self, leader: StoredLog, *, after_damage: StoredLog, end_offset: float = math.inf) -> None:
+        """Expects no batch before `end_offset` that the leader neither has nor had after the damage, and no outcome without its proof."""
         self._given_up = self._acknowledged - leader.ids - after_damage.ids
         self.expected -= {each for each in self._given_up if each[0] < end_offset}
         for transaction in self.transactions:
@@ -168,8 +168,9 @@ class Ledger:
     # What the consumers receive
 
     def numbers_of(self, batches: Iterable[Batch]) -> set[int]:
-        """Returns the position of each acknowledged batch in the order of the writes, which is the same in every runtime."""
-        return {self._written[batch.crc].number for batch in batches if batch.id in self._acknowledged}
+        """Returns the position of each lasting batch in the order of the writes, which is the same in every runtime."""
+        lasting = filter(self._survives_compaction, self._acknowledged.intersection(batch.id for batch in batches))
+        return {self._written[crc].number for _, crc in lasting}
 
     def transactions_at(self, base_offset: int) -> list[Transaction]:
         """Returns the transactions that have had a batch acknowledged at an offset. An offset is reused if the end of a log is lost."""

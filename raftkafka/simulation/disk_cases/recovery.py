@@ -42,14 +42,14 @@ class Operator:
     def bring_up(self) -> list[str]:
         """Makes the cluster healthy without giving up a record. Returns the topics that wait for an unclean election instead."""
         for _ in range(MAX_REMEDIES):
-            wait_until(self._runtime, lambda: self._exited() or not self._admin.problem() or self._admin.topics_without_intact_replica())
+            has_settled = wait_until(self._runtime, self._has_settled)
             if not self._exited() and not self._admin.problem():
                 return []
             if self._start_exited_nodes() or self._restart_offline_replicas():
                 continue
             if topics := self._admin.topics_without_intact_replica() or self._leaderless_topics():
                 return topics
-            if not self._recover_quorum():
+            if not has_settled and not self._recover_quorum():
                 break
         exits = [f"node {node_id} has exited: {self._runtime.exit_reason(node_id)}" for node_id in self._exited()]
         raise Violation("; ".join(exits) or f"the cluster does not recover: {self._admin.problem()}", invariant=INVARIANT)
@@ -87,6 +87,9 @@ class Operator:
 
     def _stray_files(self, node_id: int) -> list[str]:
         return [path for path in self._runtime.files(node_id).below(LOG_DIR) if "-stray/" in path]
+
+    def _has_settled(self) -> bool:
+        return bool(self._exited() or not self._admin.problem() or self._admin.topics_without_intact_replica())
 
     def _exited(self) -> list[int]:
         return [node_id for node_id in self._case.node_ids if not self._runtime.is_running(node_id)]

@@ -261,8 +261,9 @@ class CaseRun:
             self._check_served("before the consent", patience_ms=GLANCE_MS)
         leader = self._operator.elect_unclean(topic)
         self.consents.append(topic)
-        if topic == TOPIC:
-            self.ledger.accept_loss(logs[leader], after_damage=after_damage[leader])
+        if topic == TOPIC:  # The election must pick the best log, so a batch beyond the end of the elected one stays expected.
+            end_offset = max((batch.end_offset for batch in logs[leader].batches), default=0)
+            self.ledger.accept_loss(logs[leader], after_damage=after_damage[leader], end_offset=end_offset)
         else:
             self.ledger.forget_open_transactions()
 

@@ -334,8 +334,8 @@ pictures: $(VENV)/.dev ## renew the tutorials' pictures (needs Chromium)
 coverage: $(VENV)/.dev ## measure test coverage
 	@$(PY) -m coverage run -m pytest -m "not java" $(call setting,T) && $(PY) -m coverage report
 
-bench: $(VENV)/.dev ## benchmark raftkafka, and Apache Kafka if Java is found | AGAINST=82f3e50b (an earlier commit) ROUNDS=3
-	@$(RUN) bench --against $(call setting,AGAINST,82f3e50b) $(call option,ROUNDS,--rounds)
+bench: $(VENV)/.dev ## benchmark raftkafka, and Apache Kafka if Java is found | AGAINST=795a89c4 (an earlier commit) ROUNDS=3
+	@$(RUN) bench --against $(call setting,AGAINST,795a89c4) $(call option,ROUNDS,--rounds)
 
 .PHONY: help
 help: ## show this help

@@ -60,9 +60,9 @@ def read_for_coordinator(replicas: Replicas, partition: Partition, offset: int, 
 
 
 def describe_hole(replicas: Replicas, partition: Partition, offset: int, result: FetchPartitionResult) -> bool:
-    """Describes the hole at `offset` to a follower. Returns false if there is none, or if the controller may still elect another leader."""
+    """Describes the hole at `offset` to a follower. Returns false if there is none, or if the follower must wait."""
     hole = unaccepted_hole_at(partition, offset)
-    if hole is None or not _is_marked_in_isr(replicas, partition):
+    if hole is None or partition.log.damage.needs_examination or not _is_marked_in_isr(replicas, partition):
         return False
     read = partition.log.read_empty(hole, offset, end_offset=hole.end_offset)
     result.error_code = int(ErrorCode.CORRUPT_MESSAGE)
@@ -79,7 +79,7 @@ def serves_holes(replicas: Replicas, partition: Partition) -> bool:
     if any(replicas.is_eligible_for_isr(node_id, -1, partition.key) for node_id in intact):
         return False
     leader = partition.leader
-    return not intact or (leader is not None and replicas.throttle.now_ms >= leader.elected_ms + RETURN_GRACE_MS)
+    return not intact or leader is None or replicas.throttle.now_ms >= leader.elected_ms + RETURN_GRACE_MS
 
 
 def _is_marked_in_isr(replicas: Replicas, partition: Partition) -> bool:

@@ -525,6 +525,7 @@ class PartitionLog:
             self.remove_retired(below_offset=self.log_start_offset)  # The new segment may have the same name as one of them.
             self.log_start_offset = self.log_end_offset = offset
             self.deleted_end_offset = min(self.deleted_end_offset, offset)
+            self.damage.is_restored = False
             self.clean_end_offset = 0
             self._segments.replace_all(self._disk, LogSegment(self._disk, self.directory, offset), disposal)
             self._segments.active.create_file()  # The file name tells the next startup where the log begins.

@@ -35,6 +35,8 @@ class Replicas:
         self._recovery_points: dict[int, dict[str, int]] = {}
         """The end of the fsynced data by topic, for each node that is down after a power failure."""
         self._ever_stored: dict[str, set[BatchId]] = {topic: set() for topic in TOPICS}
+        self._epochs: dict[BatchId, int] = {}
+        """The leader epoch that each batch had at first. Its checksum does not show that this field is corrupt."""
         self._power_loss_offsets: dict[str, int] = {}
         self._first_power_loss_offsets: dict[str, int] = {}
         self._unnoticed_aborts: dict[int, set[int]] = {node_id: set() for node_id in case.node_ids}
@@ -126,6 +128,7 @@ class Replicas:
 
     def _read(self, node_id: int, topic: str) -> StoredLog:
         log = read_log(self._runtime.files(node_id), topic, self._topic_ids[topic])
+        log = log.without({each.id for each in log.batches if self._epochs.setdefault(each.id, each.leader_epoch) != each.leader_epoch})
         return log.before(self._truncation_offset(node_id, topic)) if node_id in self._recovery_points else log
 
     def _truncation_offset(self, node_id: int, topic: str) -> int:

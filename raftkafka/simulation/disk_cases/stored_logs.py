@@ -11,7 +11,7 @@ import base64
 import math
 import re
 import struct
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from itertools import pairwise
 from pathlib import Path
 
@@ -46,6 +46,7 @@ class Batch:
     producer_id: int
     commits: bool | None
     is_empty: bool = False
+    leader_epoch: int = 0
 
     @property
     def id(self) -> BatchId:
@@ -74,6 +75,10 @@ class StoredLog:
                 offset = batch.end_offset
         return offset
 
+    def without(self, batch_ids: Collection[BatchId]) -> StoredLog:
+        batches = tuple(batch for batch in self.batches if batch.id not in batch_ids)
+        return attrs.evolve(self, batches=batches, on_disk=self.on_disk.difference(batch_ids))
+
     def before(self, end_offset: int) -> StoredLog:
         """Returns the log as it would be after a truncation."""
         batches = tuple(batch for batch in self.batches if batch.end_offset <= end_offset)
@@ -84,7 +89,7 @@ def batch_at(data: bytes, position: int, *, verifies_checksum: bool = True) -> B
     """Returns the batch that starts at a position, or None if it is incomplete or corrupt."""
     if position + HEADER.size > len(data):
         return None
-    base_offset, length, _, magic, crc, attributes, last_offset_delta, _, _, producer_id, *_, count = HEADER.unpack_from(data, position)
+    base_offset, length, epoch, magic, crc, attributes, last_offset_delta, _, _, producer_id, *_, count = HEADER.unpack_from(data, position)
     end = position + LENGTH_END + length
     if magic != 2 or not position + HEADER.size <= end <= len(data):
         return None
@@ -99,6 +104,7 @@ def batch_at(data: bytes, position: int, *, verifies_checksum: bool = True) -> B
         producer_id=producer_id,
         commits=data.startswith(b"\1", position + _CONTROL_TYPE_POSITION) if attributes & _CONTROL_FLAG and count else None,
         is_empty=count == 0,
+        leader_epoch=epoch,
     )
 
 

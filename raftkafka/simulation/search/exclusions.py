@@ -103,6 +103,13 @@ LIMITS: Mapping[str, str] = {
         "With the original protocol, the coordinator may end the open transaction with the marker of the previous one. It may also give "
         "out an epoch again, so that the leader takes a new batch for a retry. No broker can detect either."
     ),
+    "The search `disks` expects a reassignment to keep records whose damage no broker has found": (
+        "A broker finds a corrupt batch only when it reads it, so a reassignment can remove the last intact replica before that, in "
+        "Apache Kafka too."
+    ),
+    "The search `disks` cuts the power during a reassignment, on a compacted topic or before a log diverges": (
+        "This is a weakness of its checker, which could not tell which losses the power failure explains."
+    ),
     "unclean.leader.election.enable=true": (
         "With this setting, one fault can lose acknowledged records by design. The profile canary shows that the checkers notice that."
     ),

@@ -12,10 +12,11 @@ from raftkafka.protocol.messages.alter_partition_reassignments import (
 )
 from raftkafka.protocol.messages.create_topics import CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from raftkafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
-from raftkafka.protocol.messages.describe_failures import HOLES_ARE_SERVED, DescribeFailuresRequest, NotableLog
+from raftkafka.protocol.messages.describe_failures import AWAITS_CONSENT, HOLES_ARE_SERVED, DescribeFailuresRequest, NotableLog
 from raftkafka.protocol.messages.describe_producers import DescribeProducersRequest, ProducerState, TopicRequest
 from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 from raftkafka.protocol.messages.incremental_alter_configs import AlterableConfig, AlterConfigsResource, IncrementalAlterConfigsRequest
+from raftkafka.protocol.messages.metadata import MetadataResponsePartition
 from raftkafka.protocol.messages.write_txn_markers import WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest
 from raftkafka.simulation.disk_cases.cases import TOPIC, TOPICS, Case
 from raftkafka.simulation.disk_cases.runtime import wait_until
@@ -95,17 +96,17 @@ class Admin:
                     return f"node {node_id} reports that {topic}-0 has {state}"
         return next((f"node {node_id} reports holes" for node_id in live_replicas if self._damaged_logs(node_id)), "")
 
-    def topics_without_intact_replica(self) -> list[str]:
-        """Returns the topics whose leader serves its holes, and whose other replicas have holes too."""
+    def topics_awaiting_consent(self) -> list[str]:
+        """Returns the topics with a leader on which all replicas have holes, or a damaged follower has records that the leader lacks."""
         logs = {node_id: self._damaged_logs(node_id) for node_id in self._case.node_ids}
+
+        def awaits_consent(topic: str, partition: MetadataResponsePartition) -> bool:
+            states = {node_id: logs[node_id][topic].availability for node_id in partition.replica_nodes if topic in logs[node_id]}
+            is_none_intact = len(states) == len(partition.replica_nodes) and states.get(partition.leader_id) == HOLES_ARE_SERVED
+            return is_none_intact or AWAITS_CONSENT in states.values()
+
         partitions = partitions_in(self._wire.metadata(self.replicas[0])) if any(logs.values()) else {}
-        return [
-            topic
-            for topic, partition in partitions.items()
-            if partition.leader_id > 0
-            and all(topic in logs[node_id] for node_id in partition.replica_nodes)
-            and logs[partition.leader_id][topic].availability == HOLES_ARE_SERVED
-        ]
+        return [topic for topic, partition in partitions.items() if awaits_consent(topic, partition)]
 
     def _damaged_logs(self, node_id: int) -> Mapping[str, NotableLog]:
         """Returns the logs with holes by topic, as `make cluster-status` gets them. Apache Kafka closes the connection instead."""

@@ -99,7 +99,8 @@ class Ledger:
         self._acknowledged_before_damage = set(self._acknowledged)
         self._find_markers(before)
         for transaction in self.transactions:
-            if _is_proved(transaction, before.values()) or _is_proved(transaction, after.values()):
+            is_given_up = transaction.has_lost_outcome and bool(self._given_up)
+            if not is_given_up and (_is_proved(transaction, before.values()) or _is_proved(transaction, after.values())):
                 transaction.has_lost_outcome = not _is_proved(transaction, after.values())
 
     def _find_markers(self, logs: Logs) -> None:

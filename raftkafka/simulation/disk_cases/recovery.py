@@ -47,7 +47,7 @@ class Operator:
                 return []
             if self._start_exited_nodes() or self._restart_offline_replicas():
                 continue
-            if topics := self._admin.topics_without_intact_replica() or self._leaderless_topics():
+            if topics := self._admin.topics_awaiting_consent() or self._leaderless_topics():
                 return topics
             if not has_settled and not self._recover_quorum():
                 break
@@ -58,7 +58,7 @@ class Operator:
         """Consents to the loss of records, and returns the elected leader."""
         self._say(f"elect an unclean leader for {topic}-0")
         self._admin.elect(UNCLEAN, topic)
-        wait_until(self._runtime, lambda: self._wire.find_leader(topic) and topic not in self._admin.topics_without_intact_replica())
+        wait_until(self._runtime, lambda: self._wire.find_leader(topic) and topic not in self._admin.topics_awaiting_consent())
         leader = self._wire.find_leader(topic)
         if leader is None:
             raise Violation(f"{topic}-0 has no leader after an unclean election", invariant=INVARIANT)
@@ -89,7 +89,7 @@ class Operator:
         return [path for path in self._runtime.files(node_id).below(LOG_DIR) if "-stray/" in path]
 
     def _has_settled(self) -> bool:
-        return bool(self._exited() or not self._admin.problem() or self._admin.topics_without_intact_replica())
+        return bool(self._exited() or not self._admin.problem() or self._admin.topics_awaiting_consent())
 
     def _exited(self) -> list[int]:
         return [node_id for node_id in self._case.node_ids if not self._runtime.is_running(node_id)]

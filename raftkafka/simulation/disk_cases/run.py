@@ -3,7 +3,7 @@
 The checks
 - No broker destroys an acknowledged record that the damage has left readable on some disk, and an intact replica keeps its start.
 - If some replica is intact, the cluster recovers without the operator's consent, and serves everything from the leader's start on.
-  Otherwise it serves what the leader can read, before and after the consent.
+  Otherwise it serves what the leader can read, before and after the consent. A leader that starts later may need the consent too.
 - No aborted, deleted or invented record appears, and a committed record stays committed.
 - No mark of damage outlives the damage: in the end, every replica can lead and passes these checks, also after a restart.
 """
@@ -251,12 +251,14 @@ class CaseRun:
             self.ledger.damaged(before=before, after=self._replicas.after_damage[TOPIC])
 
     def _consent(self, topic: str) -> None:
-        """Checks that no replica is intact and that a damaged leader serves what it can, and then runs an unclean election."""
-        if intact := self._replicas.intact(topic):
+        """Checks that the cluster needs the consent and that a leader serves what it can, and then runs an unclean election."""
+        logs, after_damage = self._replicas.read(topic), self._replicas.after_damage[topic]
+        leader = self._wire.find_leader(topic)
+        starts_later = leader is not None and any(log.batches and log.start_offset < logs[leader].start_offset for log in logs.values())
+        if (intact := self._replicas.intact(topic)) and not starts_later:
             text = f"{topic}-0 waits for an unclean election, although the replica on node {intact[0]} was intact"
             raise Violation(text, invariant=RECOVERY_WORKS)
-        logs, after_damage = self._replicas.read(topic), self._replicas.after_damage[topic]
-        if topic == TOPIC and (leader := self._wire.find_leader(topic)) is not None:
+        if topic == TOPIC and leader is not None:
             self.ledger.accept_loss(logs[leader], after_damage=after_damage[leader])
             self._check_served("before the consent", patience_ms=GLANCE_MS)
         leader = self._operator.elect_unclean(topic)

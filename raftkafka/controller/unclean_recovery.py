@@ -45,6 +45,11 @@ class LogReports:
             reports = {PartitionKey(report.topic_id, report.partition): report for report in request.logs}
             self._by_node[request.node_id] = (request.broker_epoch, reports)
 
+    def awaits_consent(self, node_id: NodeId, key: PartitionKey) -> bool:
+        """Returns whether a damaged follower has reported that only an operator can let it continue."""
+        _, reports = self._by_node.get(node_id, (-1, {}))
+        return key in reports and reports[key].awaits_consent
+
     def current(self, image: MetadataImage, key: PartitionKey, partition: PartitionRegistration) -> dict[NodeId, LogReport]:
         """Returns the current reports of a partition's registered replicas, in the order of the last known ELR."""
         found = {}

@@ -88,6 +88,8 @@ class LogReport:
     """Only release 0.6.0 sets it, and it has no effect."""
     is_damaged: bool = False
     """Whether the log has a hole whose loss no operator has accepted."""
+    awaits_consent: bool = False
+    """Whether the replica cannot fetch its records again, because the leader lacks some that it can read."""
 
 
 @attrs.frozen(kw_only=True)

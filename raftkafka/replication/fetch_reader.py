@@ -50,11 +50,16 @@ def record_follower_progress(replicas: Replicas, fetched: FetchedPartition, now_
     try:
         partition = find_partition(replicas, fetched)
         leader = _check(partition, context, requested)
-        if leader is None or (not replicas.unsafe_ignore_divergence and diverging_epoch(partition, context, requested) is not None):
+        if leader is None:
+            return None
+        log, last_epoch = partition.log, requested.last_fetched_epoch
+        if last_epoch != log.epochs.latest_epoch and not log.epochs.agrees_with(last_epoch, requested.fetch_offset - 1):
+            log.verify_batch(requested.fetch_offset - 1)  # The follower may have got a corrupt leader epoch from this log.
+        if not replicas.unsafe_ignore_divergence and diverging_epoch(partition, context, requested) is not None:
             return None
         _check_bounds(partition, requested.fetch_offset)
         if requested.log_start_offset == NO_REPLICA:  # Such a fetch must not count, even if the replica has been added again since.
-            partition.log.verify_batch(requested.fetch_offset)
+            log.verify_batch(requested.fetch_offset)
             return None
     except ApiError:
         return None
@@ -67,10 +72,10 @@ def record_follower_progress(replicas: Replicas, fetched: FetchedPartition, now_
     if requested.fetch_offset == progress.log_end_offset < progress.last_fetch_leader_end:
         # The follower has not appended the batch that it could have received last time. It may have rejected it as corrupt.
         try:
-            partition.log.verify_batch(requested.fetch_offset)
+            log.verify_batch(requested.fetch_offset)
         except ApiError:
             return None
-    progress.record_fetch(requested.fetch_offset, leader_end_offset=partition.log.log_end_offset, now_ms=now_ms)
+    progress.record_fetch(requested.fetch_offset, leader_end_offset=log.log_end_offset, now_ms=now_ms)
     progress.log_start_offset = requested.log_start_offset
     progress.broker_epoch = context.replica_epoch
     return leader

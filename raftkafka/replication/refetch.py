@@ -26,6 +26,7 @@ class Refetch:
 
     start_offset: int = -1
     next_offset: int = -1
+    last_epoch: int = -1
     leader_lacks_records: bool = False
     """Whether the follower can read a record that the leader has not shown."""
     awaits_consent: bool = False
@@ -44,6 +45,9 @@ class Refetch:
         for position, header in batches(records):
             if not crc_matches(records, header, position):
                 raise CorruptRecord(f"wrong checksum in the batch at offset {header.base_offset}")
+            if header.base_offset < log.log_end_offset and not self.last_epoch <= header.partition_leader_epoch <= log.latest_epoch():
+                raise CorruptRecord(f"the batch at offset {header.base_offset} has leader epoch {header.partition_leader_epoch}")
+            self.last_epoch = header.partition_leader_epoch
             self.skip_to(log, header.base_offset if header.record_count else header.next_offset, is_expected=is_compacted(log))
             self.next_offset = max(self.next_offset, header.next_offset)
 

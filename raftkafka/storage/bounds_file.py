@@ -8,7 +8,7 @@ Invariants
 - The bounds never claim more than the log's files hold. They are raised after a write, and lowered before records are removed.
 - The bounds are current only during the host boot that the file names, or together with a clean shutdown marker.
 
-Format: rows of eleven 64-bit words in the host's byte order. The first row holds `FORMAT`, a hash of the boot id, and whether the file
+Format: rows of ten 64-bit words in the host's byte order. The first row holds `FORMAT`, a hash of the boot id, and whether the file
 lists all logs. Every other row holds a topic id (two words), a partition, a `LogState` and the `LogBounds`. The rows of releases 0.5.0 and
 0.6.0 have only the first four and five of the bounds. A file in another format counts as missing. The file has no checksum, which each
 append would have to update. Damage to it can make an intact log look incomplete, but removes no record.
@@ -33,14 +33,14 @@ FORMAT = int.from_bytes(b"bounds\x00\x03")
 MIN_ROWS = 16
 UNKNOWN_OFFSET = 1 << 63
 
-_ROW = struct.Struct("=11Q")
+_ROW = struct.Struct("=10Q")
 _ROW_OF_FORMAT = {
     FORMAT: _ROW,
     int.from_bytes(b"bounds\x00\x02"): struct.Struct("=9Q8x"),
     int.from_bytes(b"bounds\x00\x01"): struct.Struct("=8Q"),
 }
 _TOPIC_ID = struct.Struct("=2Q")
-_WORDS_PER_ROW = 11
+_WORDS_PER_ROW = 10
 _LISTS_ALL_LOGS_WORD = 2
 _STATE_WORD = 3
 _START_OFFSET_WORD = 4
@@ -49,7 +49,6 @@ _SEALED_END_OFFSET_WORD = 6
 _SEALED_BYTES_WORD = 7
 _INDEX_CHECKSUM_WORD = 8
 _FIRST_FILE_OFFSET_WORD = 9
-_IS_RESTORED_WORD = 10
 
 
 class LogState(enum.IntEnum):
@@ -76,8 +75,6 @@ class LogBounds(NamedTuple):
     """The checksum of the transaction indexes from `start_offset` on, or 0 if it is unknown."""
     first_file_offset: int = UNKNOWN_OFFSET
     """The base offset of the oldest segment file, which may be below `start_offset`. Only an operator can have added an older file."""
-    is_restored: int = 0
-    """1 if `LogDamage.is_restored` is set."""
 
 
 class RecordedLog(NamedTuple):
@@ -118,7 +115,6 @@ class BoundsRow:
         self.words[first + _SEALED_END_OFFSET_WORD] = bounds.sealed_end_offset
         self.words[first + _SEALED_BYTES_WORD] = bounds.sealed_bytes
         self.words[first + _FIRST_FILE_OFFSET_WORD] = bounds.first_file_offset
-        self.words[first + _IS_RESTORED_WORD] = bounds.is_restored
         self.words[first + _INDEX_CHECKSUM_WORD] = bounds.index_checksum
 
     def set_state(self, state: LogState) -> None:

@@ -43,6 +43,10 @@ class LeaderEpochCache:
         index = bisect_right(self._start_offsets, offset)
         return self._epochs[index - 1] if index else UNDEFINED_EPOCH
 
+    def agrees_with(self, epoch: int, offset: int) -> bool:
+        """Returns whether the record at `offset` can have this epoch. No checksum covers the epoch of a batch."""
+        return self.epoch_at(offset) in (epoch, UNDEFINED_EPOCH)
+
     def assign(self, epoch: int, start_offset: int) -> None:
         """Records that `epoch` starts at `start_offset`. Conflicting entries belong to truncated data and are removed."""
         if self._epochs and self._epochs[-1] == epoch and self._start_offsets[-1] <= start_offset:

@@ -189,7 +189,7 @@ class PartitionLog:
         self.epochs.extend(other.epochs.entries)
         self.producers = other.producers
         self.deleted_end_offset = other.deleted_end_offset
-        self.damage.is_restored = other.damage.is_restored
+        self.damage.set_restored(other.damage.is_restored)
         self._recall_before = other._recall_before
 
     def failed(self, error: Exception) -> None:
@@ -246,7 +246,6 @@ class PartitionLog:
             sealed_bytes=sealed_bytes,
             index_checksum=self._segments.index_checksum(self.log_start_offset),
             first_file_offset=oldest.base_offset,
-            is_restored=self.damage.is_restored,
         )
 
     @property
@@ -444,10 +443,10 @@ class PartitionLog:
 
     def verify_batch(self, offset: int) -> None:
         """Requests an examination and raises KAFKA_STORAGE_ERROR if the batch at `offset` is corrupt. `read` may not notice that."""
-        if self.damage.hole_at(offset) is not None:
+        if not self.log_start_offset <= offset < self.log_end_offset or self.damage.hole_at(offset) is not None:
             return
         with _DamagedOnFailure(self):
-            self._segments.at(offset).verify_batch(offset, may_have_gaps=self.has_gaps)
+            self._segments.at(offset).verify_batch(offset, self.epochs, may_have_gaps=self.has_gaps)
 
     def offset_for_timestamp(self, timestamp: int) -> tuple[int, int] | None:
         """Returns the (timestamp, offset) of the first record whose timestamp is at least `timestamp`, or None."""
@@ -525,7 +524,7 @@ class PartitionLog:
             self.remove_retired(below_offset=self.log_start_offset)  # The new segment may have the same name as one of them.
             self.log_start_offset = self.log_end_offset = offset
             self.deleted_end_offset = min(self.deleted_end_offset, offset)
-            self.damage.is_restored = False
+            self.damage.set_restored(False)
             self.clean_end_offset = 0
             self._segments.replace_all(self._disk, LogSegment(self._disk, self.directory, offset), disposal)
             self._segments.active.create_file()  # The file name tells the next startup where the log begins.
@@ -548,7 +547,8 @@ class PartitionLog:
             return False
         self.deleted_end_offset = offset
         self.log_start_offset = max(self.log_start_offset, offset)
-        self.damage.is_restored = False
+        with _OfflineOnFailure(self):
+            self.damage.set_restored(False)
         self.bounds_row.write(self.bounds)
         self.epochs.truncate_from_start(offset)
         self._update_holes()

@@ -21,6 +21,7 @@ from raftkafka.base.errors import CorruptRecord
 from raftkafka.storage.batches.times import TimedRecord, latest_record, timed_records, with_max_timestamp
 from raftkafka.storage.damage.holes import Hole
 from raftkafka.storage.index import MAX_RELATIVE_OFFSET, OffsetIndex, TimeIndex, TransactionIndex
+from raftkafka.storage.leader_epochs import LeaderEpochCache
 from raftkafka.storage.record_batch import (
     HEADER,
     HEADER_SIZE,
@@ -223,14 +224,16 @@ class LogSegment:
             raise CorruptRecord(f"{self.log_path}: the search for offset {offset} ends at position {end} of {self.size_bytes}")
         return end, None
 
-    def verify_batch(self, offset: int, *, may_have_gaps: bool) -> None:
-        """Raises `CorruptRecord` unless the batch that a read at `offset` returns first is intact and has that offset."""
+    def verify_batch(self, offset: int, epochs: LeaderEpochCache, *, may_have_gaps: bool) -> None:
+        """Raises `CorruptRecord` unless the batch that a read at `offset` returns first is intact, and has that offset and its epoch."""
         position, _ = self._locate(offset)
         if position < self.size_bytes:
             header = self._header_at(position)
             validate(self._read(position, min(header.size_bytes, self.size_bytes - position)))
             if header.last_offset < offset or (header.base_offset > offset and not may_have_gaps):
                 raise CorruptRecord(f"{self.log_path}: the batch at position {position} has offset {header.base_offset}, not {offset}")
+            if not epochs.agrees_with(header.partition_leader_epoch, header.last_offset):
+                raise CorruptRecord(f"{self.log_path}: the batch at position {position} has leader epoch {header.partition_leader_epoch}")
 
     def verified_end_offset(self) -> int:
         """Returns the end offset of the last batch. Raises `CorruptRecord` if the file does not end with that batch, or if the time index

@@ -71,6 +71,17 @@ def test_consent_stays_with_each_damaged_replica_until_it_is_repaired() -> None:
     assert world.partition("t").marks == ((1, Mark.LOSS_ACCEPTED),)
 
 
+def test_unclean_election_accepts_no_loss_that_a_live_replica_may_repair() -> None:
+    world = with_topic(1, 2)
+    request = ElectLeadersRequest(election_type=1, topic_partitions=None, timeout_ms=0)
+    report(world, 1)
+    world.call(request)  # Broker 1 is fetching from the intact leader.
+    report(world, 2)
+    report(world, 1, is_damaged=False)
+    world.call(request)  # Broker 1 is catching up with the damaged leader.
+    assert world.partition("t").marks == ((2, Mark.DAMAGED),)
+
+
 def test_snapshot_keeps_the_marks_and_ignores_those_of_a_deleted_topic() -> None:
     world = with_topic(1, 2)
     report(world, 2)

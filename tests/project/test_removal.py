@@ -14,7 +14,7 @@ OTHER_FILES = {
     "storage/cleaner/round.py:synced": "the files that a compaction has renamed for deletion",
     "storage/cleaner/swap.py:finish_swaps": "the files that a compaction has renamed for deletion, and its unfinished copies",
     "storage/cleaner/swap.py:_rename_to_final": "a complete copy, which gets its name",
-    "storage/damage/state.py:_store_accepted": "accepted-loss",
+    "storage/damage/state.py:_store": "accepted-loss and restored-segments",
     "storage/directories/moves.py:discard": "an unfinished copy",
     "storage/directories/relocation.py:restarting_moves": "an unfinished copy whose source exists",
     "storage/directories/replacement.py:replace_log": "a complete copy, which gets its name",

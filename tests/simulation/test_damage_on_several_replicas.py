@@ -9,7 +9,7 @@ import pytest
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE
 from raftkafka.storage.record_batch import HEADER_SIZE, Record, build_batch
-from tests.simulation.damaged_cluster import DAMAGES, NODES, VALUES, DamagedCluster, segment
+from tests.simulation.damaged_cluster import DAMAGES, NODES, VALUES, DamagedCluster, overwrite, segment
 
 pytestmark = pytest.mark.slow
 
@@ -79,6 +79,38 @@ def test_follower_keeps_its_log_if_the_leader_cannot_show_the_records() -> None:
     cluster.start(2, run_ms=5_000)
     assert cluster.partition.damaged == (1, 2)
     assert VALUES[8] in cluster.machine(2).disk.stored_bytes(segment(2))
+
+
+@pytest.mark.parametrize("batch", [1, 3], ids=["in the middle", "last batch"])
+@pytest.mark.parametrize("epoch", [b"\0\0\0\0", b"\0\4\0\2"], ids=["lower", "higher"])
+@pytest.mark.parametrize("follower_damage", ["directory removed", "middle segment removed"])
+def test_leader_finds_the_corrupt_leader_epoch_that_a_follower_cannot_pass(batch: int, epoch: bytes, follower_damage: str) -> None:
+    cluster = DamagedCluster((1, 2), min_isr=1)
+    cluster.move_leader(2)
+    cluster.move_leader(1)
+    cluster.log(1).roll()
+    for value in VALUES[:4]:
+        cluster.produce(value)
+    cluster.stop([2])
+    overwrite(3, batch=batch, position=12, data=epoch)(cluster.machine(1).disk)
+    DAMAGES[follower_damage](cluster.machine(2).disk)
+    cluster.start(2, run_ms=8_000)
+    assert cluster.partition.damaged == (1, 2) and len(cluster.partition.isr) == 2
+    assert sum("records-set-aside" in line for line in cluster.lines) <= 1
+
+
+def test_corrupt_leader_epoch_of_the_last_batch_makes_no_follower_truncate() -> None:
+    cluster = DamagedCluster((1, 2), min_isr=1)
+    cluster.move_leader(2)
+    cluster.move_leader(1)
+    cluster.log(1).roll()
+    for value in VALUES[:4]:
+        cluster.produce(value)
+    cluster.stop([2, 1])
+    overwrite(3, batch=3, position=12, data=bytes(4))(cluster.machine(1).disk)
+    cluster.start(1, 2)
+    assert_replicas_have(cluster, [*VALUES, *VALUES[:4]])
+    assert not cluster.has_logged(2, "log-truncated")
 
 
 def test_damaged_follower_keeps_what_a_leader_that_starts_later_lacks() -> None:

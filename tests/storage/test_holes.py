@@ -123,7 +123,7 @@ def test_hole_ends_when_the_file_is_restored(how: str, damage: str) -> None:
 def test_mark_of_an_earlier_release_does_not_outlive_the_damage(state: int, format_name: bytes, word_count: int) -> None:
     world = filled()
     stop(world, "stopped")
-    header, row = struct.iter_unpack("=11Q", world.disk.read_file(f"data/{BOUNDS_FILE}"))
+    header, row = struct.iter_unpack("=10Q", world.disk.read_file(f"data/{BOUNDS_FILE}"))
     words = (int.from_bytes(format_name), *header[1:word_count], *row[:3], state, *row[4:word_count])
     world.disk.replace_file(f"data/{BOUNDS_FILE}", struct.pack(f"={len(words)}Q", *words))
     world.restart()
@@ -189,6 +189,45 @@ def test_segments_that_come_back_after_their_deletion_are_served(how: str) -> No
         world.restart()
         assert world.values() == VALUES
         stop(world, how)
+
+
+def test_segment_that_was_only_moved_away_does_not_bring_deleted_records_back() -> None:
+    world = filled()
+    path = world.log.segments[0].log_path
+    world.log.advance_log_start(2)
+    world.flush()
+    for old_name, new_name in ((path, "parked"), ("parked", path)):
+        stop(world, "stopped")
+        world.disk.rename(old_name, new_name)
+        world.restart()
+    assert world.values() == VALUES[2:]
+
+
+def test_restored_segments_are_remembered_after_a_power_failure() -> None:
+    world = filled()
+    backup = after_retention(world)
+    stop(world, "stopped")
+    for path, data in backup.items():
+        world.disk.replace_file(path, data)
+    world.restart()
+    world.flush()
+    world.reboot()
+    assert world.log.damage.is_restored and world.values() == VALUES
+
+
+@pytest.mark.parametrize("position", [9, 31], ids=["producer id", "last stable offset"])
+def test_corrupt_index_entry_after_a_hole_does_not_reveal_aborted_records(position: int) -> None:
+    world = LogWorld(ONE_SEGMENT)
+    world.append(b"unrelated")
+    for sequence in range(2):
+        write_transaction(world, b"aborted", ControlType.ABORT, sequence=sequence)
+        world.log.roll()
+    first = world.log.segments[0]
+    stop(world, "stopped")
+    world.disk.flip_bit(first.log_path, HEADER_SIZE + 8)
+    world.disk.flip_bit(first.transaction_index.path, position)
+    world.restart()
+    assert [entry.producer_id for entry in world.log.aborted_transactions(0, world.log.log_end_offset)] == [7, 7]
 
 
 def test_restored_segments_need_not_reach_the_former_start_of_the_log() -> None:

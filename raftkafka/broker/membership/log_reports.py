@@ -73,4 +73,5 @@ class LogReporter:
             expected_end_offset=log.damage.expected_end_offset,
             unreadable_count=sum(hole.end_offset - max(hole.start_offset, log.log_start_offset) for hole in log.damage.holes),
             is_damaged=log.damage.is_damaged,
+            awaits_consent=partition.refetch is not None and partition.refetch.awaits_consent,
         )

@@ -3,16 +3,18 @@
 Each partition gets its own result. ELECTION_NOT_NEEDED means that it already has a suitable leader, and is omitted if the request covers
 all partitions. PREFERRED_LEADER_NOT_AVAILABLE and ELIGIBLE_LEADERS_NOT_AVAILABLE mean that no replica can be elected. A requested unclean
 election ignores `unclean.leader.election.enable`, which only controls automatic elections. If the controller is comparing the logs of the
-partition, it elects the best log of a live replica. If the partition has a leader and damaged replicas, the request is the operator's
-consent to the loss of the records that this leader cannot read.
+partition, it elects the best log of a live replica. If the partition has a leader, and damaged replicas that no live replica can repair,
+the request is the operator's consent to the loss of the records that this leader cannot read.
 
 Sources: KIP-460; Apache Kafka's ReplicationControlManager.electLeaders.
 """
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.base.ids import NO_NODE, PartitionKey
+from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.decision import Decision
 from raftkafka.controller.election import Election, PartitionTarget, change_partition
@@ -90,8 +92,8 @@ class _Elections:
         if partition is None:
             raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"No such partition as {topic_name}-{index}")
         key = PartitionKey(topic.topic_id, index)
-        if self._election is Election.UNCLEAN and partition.leader != NO_NODE and partition.damaged:
-            self.consents += [mark_record(key, node_id, Mark.LOSS_ACCEPTED) for node_id in partition.damaged]
+        if self._election is Election.UNCLEAN and (waiting := self._awaiting_consent(key, partition)):
+            self.consents += [mark_record(key, node_id, Mark.LOSS_ACCEPTED) for node_id in waiting]
             return
         if key in self.changes or self._is_satisfied(partition):
             raise ApiError(ErrorCode.ELECTION_NOT_NEEDED, "Leader election not needed for topic partition.")
@@ -111,6 +113,15 @@ class _Elections:
         if change is None:
             raise self._unavailable()
         self.changes[key] = change
+
+    def _awaiting_consent(self, key: PartitionKey, partition: PartitionRegistration) -> Sequence[NodeId]:
+        """Returns the damaged replicas that no live replica can repair, if the partition has a leader."""
+        if partition.leader == NO_NODE:
+            return ()
+        if partition.leader not in partition.damaged:
+            return [node_id for node_id in partition.damaged if self._logs.awaits_consent(node_id, key)]
+        live_replicas = filter(may_lead(self._image, partition, self._live), partition.replicas)
+        return partition.damaged if all(node_id in partition.damaged for node_id in live_replicas) else ()
 
     def _is_satisfied(self, partition: PartitionRegistration) -> bool:
         if self._election is Election.PREFERRED:

@@ -46,6 +46,7 @@ def _examining_once(disk: Disk, log: PartitionLog) -> Generator[int, None, None]
             index_interval_bytes=log.config.index_interval_bytes,
             epoch=epoch,
             following=None if segment is segments.active else first_header(segments[index + 1]),
+            known_epochs=log.epochs,
         )
         content = yield from scanner.scanning()
         epoch = content.last_epoch

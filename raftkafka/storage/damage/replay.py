@@ -50,8 +50,8 @@ class Replay:
             yield from self._replaying_segment(segment)
             yield SEGMENT_US
         for entry in self._known_aborts:
-            if entry.last_offset >= intact_end_offset and not self._began_earlier(entry, holes):
-                self._aborts[entry.last_offset] = entry
+            if entry.last_offset >= intact_end_offset:
+                self._aborts[entry.last_offset] = _merged(entry, self._aborts.get(entry.last_offset), holes)
         self._replace_indexes()
         log.epochs.clear()
         log.epochs.extend(self._epochs.entries)
@@ -59,14 +59,6 @@ class Replay:
         yield from log.reloading_producers()
         log.damage.open_before = yield from finding_open_transactions(log.segments)
         log.indexes_rebuilt()
-
-    def _began_earlier(self, known: AbortedTransaction, holes: Sequence[Hole]) -> bool:
-        """Returns whether the batches prove that an entry omits the start of its transaction. Release 0.6.0 omitted corrupt batches."""
-        replayed = self._aborts.get(known.last_offset)
-        if replayed is None or replayed.first_offset >= known.first_offset:
-            return False
-        between = [hole for hole in holes if replayed.first_offset < hole.end_offset and hole.start_offset < known.first_offset]
-        return not any(hole.may_have_markers for hole in between)
 
     def _replaying_segment(self, segment: LogSegment) -> Generator[int, None, None]:
         for count, item in enumerate(segment.walk_with_holes(), 1):
@@ -99,3 +91,16 @@ class Replay:
             entries[segments.at(offset)].append(self._aborts[offset])
         for segment in segments:
             segment.transaction_index.replace(entries[segment])
+
+
+def _merged(known: AbortedTransaction, replayed: AbortedTransaction | None, holes: Sequence[Hole]) -> AbortedTransaction:
+    """Returns a stored entry, corrected by what the batches prove. It may be corrupt, and release 0.6.0 left out corrupt batches."""
+    if replayed is None:
+        return known._replace(last_stable_offset=min(known.last_stable_offset, known.last_offset + 1))
+    between = [hole for hole in holes if replayed.first_offset < hole.end_offset and hole.start_offset < known.first_offset]
+    may_span_two_transactions = any(hole.may_have_markers for hole in between)
+    if known.producer_id == replayed.producer_id and (known.first_offset < replayed.first_offset or may_span_two_transactions):
+        return replayed._replace(
+            first_offset=known.first_offset, last_stable_offset=min(known.last_stable_offset, replayed.last_stable_offset)
+        )
+    return replayed

@@ -16,6 +16,7 @@ import attrs
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.storage.batches.times import with_max_timestamp
 from raftkafka.storage.damage.holes import Hole
+from raftkafka.storage.leader_epochs import LeaderEpochCache
 from raftkafka.storage.record_batch import HEADER_SIZE, MAGIC, NO_EPOCH, NO_TIMESTAMP, BatchHeader, check_header, crc_matches, read_header
 from raftkafka.storage.recovery.segment_scan import BATCH_US, BYTES_PER_US, CHUNK_BYTES
 from raftkafka.storage.segment import IndexEntry, LogSegment
@@ -43,7 +44,7 @@ class SegmentScanner:
     """Scans one segment. The node may append to the segment between two steps.
 
     `epoch` is the last leader epoch before the segment, and `following` the first header after it. With `is_open_ended`, the segment may
-    end later than its `next_offset`.
+    end later than its `next_offset`. `known_epochs` are those of an open log, which are more reliable than the batches.
     """
 
     def __init__(
@@ -55,12 +56,14 @@ class SegmentScanner:
         epoch: int = NO_EPOCH,
         following: BatchHeader | None = None,
         is_open_ended: bool = False,
+        known_epochs: LeaderEpochCache | None = None,
     ) -> None:
         self._segment = segment
         self._may_have_gaps = may_have_gaps
         self._index_interval_bytes = index_interval_bytes
         self._following = following
         self._is_open_ended = is_open_ended
+        self._known_epochs = known_epochs
         self._content = SegmentContent(end_offset=segment.base_offset, last_epoch=epoch)
         self._chunk = b""
         self._chunk_position = 0
@@ -108,6 +111,8 @@ class SegmentScanner:
         is_within_segment = header.next_offset <= self._segment.next_offset
         if header.base_offset < content.end_offset or not (is_within_segment or self._is_open_ended):
             return False
+        if self._known_epochs is not None and not self._known_epochs.agrees_with(epoch, header.last_offset):
+            return False
         skips_offsets = header.base_offset > content.end_offset
         if not skips_offsets and epoch == content.last_epoch:
             return True
@@ -115,7 +120,8 @@ class SegmentScanner:
         following = self._following if end_position == self._segment.size_bytes else self._header_at(end_position)
         if following is None:
             is_after_hole = position > content.end_position
-            return not skips_offsets or is_within_segment or is_after_hole or self._may_have_gaps
+            has_valid_offset = not skips_offsets or is_within_segment or is_after_hole or self._may_have_gaps
+            return has_valid_offset and epoch >= content.last_epoch
         has_high_offset = skips_offsets and content.end_offset < following.base_offset < header.next_offset
         has_high_epoch = max(content.last_epoch, 0) <= following.partition_leader_epoch < epoch
         # If the next batch confirms a lower epoch, an operator has joined the logs of two topics, and both parts are readable.

@@ -11,6 +11,8 @@ from raftkafka.storage.segments import SegmentList
 
 ACCEPTED_LOSS_FILE = "accepted-loss"
 """The file in a partition's directory with the holes that an operator has accepted, one range such as `4-7` per line."""
+RESTORED_FILE = "restored-segments"
+"""The empty file in a partition's directory that stands for `LogDamage.is_restored`."""
 
 
 class LogDamage:
@@ -18,8 +20,8 @@ class LogDamage:
 
     __slots__ = (
         "_accepted",
+        "_directory",
         "_disk",
-        "_path",
         "_segments",
         "expected_end_offset",
         "holes",
@@ -46,7 +48,7 @@ class LogDamage:
         self.on_change: Callable[[str | None], None] = _ignore
         """Called after a change. The argument describes new damage."""
         self._disk = disk
-        self._path = f"{directory}/{ACCEPTED_LOSS_FILE}"
+        self._directory = directory
         self._segments = segments
         self._accepted: Sequence[Hole] = ()
 
@@ -93,7 +95,8 @@ class LogDamage:
 
         Restored segments need not reach `former_start_offset`, where the log started without them. It has lost nothing in between.
         """
-        text = self._disk.read_file(self._path) if self._disk.exists(self._path) else b""
+        path = f"{self._directory}/{ACCEPTED_LOSS_FILE}"
+        text = self._disk.read_file(path) if self._disk.exists(path) else b""
         ranges = re.findall(rb"^(\d+)-(\d+)$", text, re.MULTILINE)
         self._accepted = [Hole(start_offset=int(first), end_offset=int(last) + 1) for first, last in ranges]
         self.is_unconfirmed = True
@@ -108,6 +111,12 @@ class LogDamage:
             self.is_unconfirmed = False
             self.on_change(None)
 
+    def set_restored(self, is_restored: bool) -> None:
+        """Sets `is_restored`, also for the next process. Raises `DiskError`."""
+        if is_restored != self.is_restored:
+            self._store(RESTORED_FILE, b"" if is_restored else None)
+            self.is_restored = is_restored
+
     def accept_loss(self) -> None:
         """Makes readers and the cleaner pass the present holes from now on. No segment changes. Raises `DiskError`."""
         self._store_accepted(self.holes)
@@ -120,11 +129,15 @@ class LogDamage:
             self._store_accepted(remaining)
 
     def _store_accepted(self, holes: Sequence[Hole]) -> None:
-        if holes:
-            self._disk.replace_file(self._path, "".join(f"{hole}\n" for hole in holes).encode())
-        else:
-            self._disk.delete(self._path)
+        self._store(ACCEPTED_LOSS_FILE, "".join(f"{hole}\n" for hole in holes).encode() if holes else None)
         self._accepted = holes
+
+    def _store(self, name: str, data: bytes | None) -> None:
+        """Writes a file of the log's directory durably, or deletes it if `data` is None."""
+        if data is None:
+            self._disk.delete(f"{self._directory}/{name}")
+        else:
+            self._disk.replace_file(f"{self._directory}/{name}", data)
 
 
 def _ignore(reason: str | None) -> None:

@@ -27,6 +27,7 @@ from raftkafka.storage.checkpoints import LEADER_EPOCH_FILE, decode_leader_epoch
 from raftkafka.storage.cleaner.swap import CLEANED_SUFFIX, REPLACED_SUFFIX, SWAP_SUFFIX, finish_swaps
 from raftkafka.storage.damage.opening import DamagedSegments
 from raftkafka.storage.damage.replay import Replay
+from raftkafka.storage.damage.state import RESTORED_FILE
 from raftkafka.storage.index import AbortedTransaction, decode_aborted
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
@@ -155,6 +156,7 @@ class _Opening:
             if dot + suffix == TRANSACTION_INDEX_SUFFIX and stem.isdigit():
                 self._index_files.append(disk.read_file(f"{directory}/{name}"))
         self._segments = [LogSegment(disk, directory, offset) for offset in sorted(int(stem) for stem in stems if stem.isdigit())]
+        self._is_restored = RESTORED_FILE in names
         self._handle_old_segments()
         self._epochs = _read_epochs(disk, directory) if LEADER_EPOCH_FILE in names else None
         if self._epochs and self._segments and not self.expected.knows_end:
@@ -170,11 +172,12 @@ class _Opening:
         """
         segments, bounds = self._segments, self.expected.bounds
         knows_files = bounds.first_file_offset != UNKNOWN_OFFSET
-        self._is_restored = bool(bounds.is_restored)
         if knows_files and segments and segments[0].base_offset < bounds.first_file_offset:
             self._former_start_offset = bounds.start_offset
-            self._is_restored = self._is_restored or segments[0].base_offset < self.log_start_offset
-            self.log_start_offset = min(self.log_start_offset, segments[0].base_offset)
+            if len(segments) > 1 and segments[1].base_offset <= self.log_start_offset:  # Otherwise this broker had not deleted the files.
+                self.disk.replace_file(f"{self.directory}/{RESTORED_FILE}", b"")
+                self._is_restored = True
+                self.log_start_offset = segments[0].base_offset
         disposal: Disposal = Reason.RETENTION
         if self.is_checked and not knows_files:
             why = "the segments are below the log start offset, and an operator may have put them back"

@@ -101,6 +101,7 @@ def _result(item: AlterPartitionItem, partition: PartitionRegistration) -> Alter
         isr=partition.isr,
         leader_recovery_state=partition.leader_recovery_state,
         partition_epoch=partition.partition_epoch,
+        elr=partition.elr,
     )
 
 

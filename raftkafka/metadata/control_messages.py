@@ -186,6 +186,7 @@ class AlterPartitionResult:
     isr: tuple[NodeId, ...] = ()
     leader_recovery_state: int = 0
     partition_epoch: int = -1
+    elr: tuple[NodeId, ...] = ()
 
 
 @attrs.frozen(kw_only=True)

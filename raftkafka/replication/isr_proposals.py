@@ -98,6 +98,8 @@ class IsrProposals:
         if result.error is ErrorCode.NONE:
             if result.leader_epoch != leader.epoch or result.partition_epoch <= partition.partition_epoch:
                 return False  # The response is stale. The metadata will resolve the proposal.
+            if result.elr and len(result.isr) >= leader.min_isr:
+                return False  # The controller has a higher min.insync.replicas. The metadata will bring it, together with this ISR.
             partition.partition_epoch = result.partition_epoch
             leader.commit_isr(result.isr)
             self._replicas.outputs.append(observed("isr-changed", partition=str(partition), isr=list(result.isr)))

@@ -229,6 +229,9 @@ class Transitions:
         partition.is_leaving = self._replicas.node_id not in registration.replicas
         partition.leader_epoch = registration.leader_epoch
         self._accept_losses(partition, registration)
+        if registration.elr:  # It may follow from a higher minimum, under which the high watermark must stop before `_configure` runs.
+            config = self._topic_config(self._replicas.image, partition.topic)
+            partition.min_insync_replicas = max(partition.min_insync_replicas, config.min_insync_replicas)
         if registration.leader == self._replicas.node_id:
             self._lead(partition, registration, now_ms)
         else:

@@ -366,3 +366,27 @@ def test_producer_stops_waiting_for_a_joining_replica_that_lags() -> None:
     world, response = waiting_for_a_replica_that_may_join()
     world.advance(3_000)
     assert response.produced.error_code == 0
+
+
+def test_leader_with_an_outdated_min_isr_commits_nothing_that_the_elr_lacks() -> None:
+    """The controller's response to a proposal can arrive before the metadata that has raised `min.insync.replicas`."""
+    world = World(min_insync_replicas=2)
+    world.create_topic()
+    world.run()
+    world.metadata_delayed.add(1)
+    world.min_insync_replicas = 3
+    world.partition_network((1, 3))
+    response = world.produce(1, "a")
+    world.advance(2_000)
+    assert world.image.partition(KEY).elr == (3,)
+    assert response.times == 0
+    assert world[1].partition().high_watermark == 0
+
+
+def test_leader_learns_a_raised_min_isr_no_later_than_the_elr_that_follows_from_it() -> None:
+    """A large metadata change is applied in steps, with requests between them, and its configs come last."""
+    world = lagging_follower(min_insync_replicas=2)
+    world[1].min_insync_replicas = 3
+    world.commit_metadata(PartitionChangeRecord(topic_id=KEY.topic_id, partition=KEY.partition, isr=(1, 2), elr=(3,)))
+    world.run()
+    assert world[1].partition().high_watermark == 0

@@ -528,6 +528,7 @@ class World:
             leader_epoch=changed.leader_epoch,
             isr=changed.isr,
             partition_epoch=changed.partition_epoch,
+            elr=changed.elr,
         )
 
     def _is_eligible(self, node_id: NodeId, broker_epoch: int) -> bool:

@@ -17,7 +17,7 @@ from raftkafka.base.errors import CorruptRecord
 from raftkafka.base.ids import NodeId
 from raftkafka.metadata.topics import PartitionRegistration
 from raftkafka.storage.partition_log import PartitionLog
-from raftkafka.storage.record_batch import batches, crc_matches
+from raftkafka.storage.record_batch import NO_TIMESTAMP, BatchHeader, batches, crc_matches
 
 
 @attrs.define
@@ -48,17 +48,37 @@ class Refetch:
             if header.base_offset < log.log_end_offset and not self.last_epoch <= header.partition_leader_epoch <= log.latest_epoch():
                 raise CorruptRecord(f"the batch at offset {header.base_offset} has leader epoch {header.partition_leader_epoch}")
             self.last_epoch = header.partition_leader_epoch
-            self.skip_to(log, header.base_offset if header.record_count else header.next_offset, is_expected=is_compacted(log))
+            self.skip_to(log, header.base_offset, is_expected=is_compacted(log))
+            if not _has_records(header):
+                covers_hole = header.max_timestamp == NO_TIMESTAMP  # An empty batch of the cleaner keeps its timestamp.
+                self.skip_to(log, header.next_offset, is_expected=is_compacted(log) and not covers_hole)
             self.next_offset = max(self.next_offset, header.next_offset)
 
     def skip_to(self, log: PartitionLog, offset: int, *, is_expected: bool) -> None:
         """Advances past offsets for which the leader has no records."""
         if offset > self.next_offset:
-            hole = log.damage.hole_at(self.next_offset)
-            is_unreadable_here = hole is not None and offset <= hole.end_offset
-            if not is_expected and not is_unreadable_here and self.next_offset < log.log_end_offset:
+            if not is_expected and _can_read_records(log, start_offset=self.next_offset, end_offset=offset):
                 self.leader_lacks_records = True
             self.next_offset = offset
+
+
+def _can_read_records(log: PartitionLog, *, start_offset: int, end_offset: int) -> bool:
+    """Returns whether a log has a readable record of a producer between these offsets. Raises `ApiError`."""
+    offset = max(start_offset, log.log_start_offset)
+    while offset < min(end_offset, log.log_end_offset):
+        hole = log.damage.hole_at(offset)
+        if hole is not None:
+            offset = hole.end_offset
+            continue
+        read = log.read(offset, max_bytes=1)
+        if any(_has_records(header) and header.base_offset < end_offset for buffer in read.records for _, header in batches(buffer)):
+            return True
+        offset = max(read.next_offset, offset + 1)
+    return False
+
+
+def _has_records(header: BatchHeader) -> bool:
+    return header.record_count > 0 and not header.is_control
 
 
 def begin_refetch(node_id: NodeId, log: PartitionLog, registration: PartitionRegistration) -> Refetch | None:

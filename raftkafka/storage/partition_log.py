@@ -567,7 +567,13 @@ class PartitionLog:
         if not self.is_configured:
             return 0
         self.producers.expire(wall_ms, self.config.producer_id_expiration_ms)
-        count = self._segments.expired(self.config, wall_ms=wall_ms, high_watermark=high_watermark, log_start_offset=self.log_start_offset)
+        count = self._segments.expired(
+            self.config,
+            wall_ms=wall_ms,
+            high_watermark=high_watermark,
+            log_start_offset=self.log_start_offset,
+            holes=self.damage.unaccepted_holes,
+        )
         if count == 0:
             return 0
         self._recall_batches()  # Look the batches up before their segments are removed.

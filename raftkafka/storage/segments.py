@@ -14,6 +14,7 @@ from collections.abc import Iterator, Sequence
 from raftkafka.base.disk import Disk
 from raftkafka.config.topic import LogConfig
 from raftkafka.storage.batches.times import TimedRecord
+from raftkafka.storage.damage.holes import Hole
 from raftkafka.storage.index import combined_checksum
 from raftkafka.storage.record_batch import NO_TIMESTAMP
 from raftkafka.storage.removal import Disposal, remove_segment, truncate_segment
@@ -138,10 +139,10 @@ class SegmentList:
         del self._bases[:count]
         return taken
 
-    def expired(self, config: LogConfig, *, wall_ms: int, high_watermark: int, log_start_offset: int) -> int:
+    def expired(self, config: LogConfig, *, wall_ms: int, high_watermark: int, log_start_offset: int, holes: Sequence[Hole]) -> int:
         """Returns how many of the oldest segments have expired by size, by age or by the log start offset.
 
-        A segment that extends past the high watermark never expires.
+        A segment that extends past the high watermark never expires. `holes` are those whose records another replica may have.
         """
         excess = self.size_bytes - config.retention_bytes if config.delete and config.retention_bytes >= 0 else -1
         count = 0
@@ -150,14 +151,18 @@ class SegmentList:
                 break
             below_start = segment is not self.active and segment.next_offset <= log_start_offset
             too_large = excess >= segment.size_bytes
-            too_old = config.delete and config.retention_ms >= 0 and wall_ms - self._latest_time(index, wall_ms) > config.retention_ms
+            too_old = config.delete and 0 <= config.retention_ms < wall_ms - self._latest_time(index, wall_ms, holes)
             if not (below_start or too_large or too_old):
                 break
             excess -= segment.size_bytes
             count += 1
         return count
 
-    def _latest_time(self, index: int, wall_ms: int) -> int:
-        """Returns a segment's max timestamp. If it has none, returns that of the next segment that has one, or else the current time."""
-        times = (segment.max_timestamp for segment in self._segments[index:] if segment.max_timestamp != NO_TIMESTAMP)
-        return next(times, wall_ms)
+    def _latest_time(self, index: int, wall_ms: int, holes: Sequence[Hole]) -> int:
+        """Returns a segment's max timestamp. If it has none or has a hole, the next segment counts too, and at last the current time."""
+        latest = NO_TIMESTAMP
+        for segment in self._segments[index:]:
+            latest = max(latest, segment.max_timestamp)
+            if segment.max_timestamp != NO_TIMESTAMP and not any(hole in holes for hole in segment.holes):
+                return latest
+        return wall_ms

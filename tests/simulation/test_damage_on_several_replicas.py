@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from itertools import permutations
 
+import attrs
 import pytest
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE
 from raftkafka.storage.record_batch import HEADER_SIZE, Record, build_batch
-from tests.simulation.damaged_cluster import DAMAGES, NODES, VALUES, DamagedCluster, overwrite, segment
+from tests.simulation.damaged_cluster import DAMAGES, NODES, VALUES, DamagedCluster, overwrite, segment, shorten
 
 pytestmark = pytest.mark.slow
 
@@ -374,3 +375,50 @@ def test_restored_segment_that_hides_the_records_of_a_merged_one_is_repaired() -
         cluster.start(*NODES, run_ms=3_000)
         assert_replicas_have(cluster, [*VALUES, b"new"])
         cluster.stop(NODES)
+
+
+def test_segment_with_a_hole_expires_no_earlier_than_the_next_intact_one() -> None:
+    """The lost records may have been the newest of their segment, and the intact replicas follow what the leader deletes."""
+    cluster = DamagedCluster((1,), min_isr=1)
+    cluster.stop([1])
+    shorten(1, batches_left=1.5)(cluster.machine(1).disk)
+    cluster.start(1, run_ms=3_000)
+    log = cluster.log(1)
+    log.segments.active.max_timestamp = 5_000
+    config = attrs.evolve(log.config, retention_ms=2_000)
+    holes = log.damage.unaccepted_holes
+    assert log.segments.expired(config, wall_ms=4_000, high_watermark=len(VALUES), log_start_offset=0, holes=holes) == 1
+    assert log.segments.expired(config, wall_ms=8_000, high_watermark=len(VALUES), log_start_offset=0, holes=holes) == len(log.segments)
+
+
+def test_follower_is_repaired_after_an_earlier_loss_was_accepted() -> None:
+    cluster = DamagedCluster((1, 2), min_isr=1)
+    cluster.stop([2, 1])
+    for node_id in (1, 2):
+        DAMAGES["middle segment removed"](cluster.machine(node_id).disk)
+    cluster.start(1, 2, run_ms=5_000)
+    cluster.elect_uncleanly()
+    cluster.wait_until_healthy()
+    cluster.stop([2])
+    overwrite(0, batch=1, position=HEADER_SIZE, data=b"?")(cluster.machine(2).disk)
+    DAMAGES["log-bounds removed"](cluster.machine(2).disk)
+    cluster.start(2)
+    assert_replicas_have(cluster, VALUES[:4] + VALUES[8:])
+    assert cluster.strays(2) == b""
+
+
+def test_compacted_replica_that_missed_the_consent_keeps_the_records_of_the_accepted_hole() -> None:
+    cluster = DamagedCluster((1, 2), min_isr=1)
+    for node_id in (1, 2):
+        cluster.log(node_id).note_gaps()
+    cluster.stop([2, 1])
+    DAMAGES["middle segment removed"](cluster.machine(1).disk)
+    DAMAGES["first segment zeroed"](cluster.machine(2).disk)
+    cluster.start(1, run_ms=5_000)
+    cluster.elect_uncleanly()
+    cluster.wait(lambda: not cluster.log(1).damage.is_damaged)
+    cluster.start(2, run_ms=5_000)
+    assert VALUES[4] in cluster.machine(2).disk.stored_bytes(segment(1))
+    cluster.elect_uncleanly()
+    assert_replicas_have(cluster, VALUES[:4] + VALUES[8:])
+    assert VALUES[4] in cluster.strays(2)

@@ -361,6 +361,13 @@ class LogSegment:
         self.holes = [hole for hole in self.holes if hole.position < position]
         self._end_at(position, end_offset)
 
+    def may_end_before(self, next_base_offset: int) -> bool:
+        """Returns whether a compacted log can have a gap after this segment, because the gap is too wide for its index.
+
+        Any other segment ends where the next one begins, because the cleaner keeps its last batch.
+        """
+        return next_base_offset - self.base_offset > MAX_RELATIVE_OFFSET // 2
+
     def load_for_scan(self) -> None:
         """Loads only the size and the transaction index of a segment that may be damaged. Call `reindex` before any lookup."""
         self.size_bytes = self._open(create=False).size_bytes
@@ -429,7 +436,7 @@ class LogSegment:
         self.next_offset = next_base_offset
         self.transaction_index.load()
         self._load_indexes()
-        if self.size_bytes == 0 or next_base_offset - self.base_offset > MAX_RELATIVE_OFFSET // 2:
+        if self.size_bytes == 0 or self.may_end_before(next_base_offset):
             self.next_offset = self._last_batch_end()  # The next segment may start after a gap that is too wide for an index.
         self._forget_boundaries()
         last = self._time_index.last()

@@ -113,11 +113,17 @@ def test_damage_to_data_of_a_release_without_log_bounds(damage: str, is_graceful
     assert_recovers(cluster)
 
 
-def test_segment_is_missing_from_a_log_that_may_have_gaps() -> None:
+@pytest.mark.parametrize("damages", [[], ["log-bounds removed"]], ids=["with log-bounds", "without log-bounds"])
+@pytest.mark.parametrize("is_graceful", [False, True], ids=["killed", "stopped"])
+def test_segment_is_missing_from_a_log_that_may_have_gaps(damages: list[str], is_graceful: bool) -> None:
     cluster = DamagedCluster((1, 2))
     cluster.log(1).note_gaps()
     cluster.stop([1])
-    DAMAGES["middle segment removed"](cluster.machine(1).disk)
+    if not is_graceful:
+        cluster.start(1, run_ms=2_000)  # The graceful shutdown has moved the recovery point past the segment.
+        cluster.kill([1])
+    for damage in ["middle segment removed", *damages]:
+        DAMAGES[damage](cluster.machine(1).disk)
     cluster.start(1)
     assert_recovers(cluster)
 

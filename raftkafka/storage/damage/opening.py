@@ -17,7 +17,6 @@ from raftkafka.storage.checkpoints import OFFSET_GAPS_FILE
 from raftkafka.storage.damage.examination import SEGMENT_US, apply_scan
 from raftkafka.storage.damage.holes import Hole
 from raftkafka.storage.damage.scan import SegmentScanner, first_header
-from raftkafka.storage.index import MAX_RELATIVE_OFFSET
 from raftkafka.storage.record_batch import NO_EPOCH
 from raftkafka.storage.recovery.consistency import Expectation
 from raftkafka.storage.removal import Reason, StrayLog, remove_segment, truncate_file
@@ -94,8 +93,8 @@ class DamagedSegments:
             scanner = self._scanner(index, epoch)
             content = yield from scanner.scanning()
             epoch = content.last_epoch
-            if self._has_gaps and following.base_offset - segment.base_offset > MAX_RELATIVE_OFFSET // 2:
-                segment.next_offset = content.end_offset  # A gap this wide has forced a new segment.
+            if self._has_gaps and segment.may_end_before(following.base_offset):
+                segment.next_offset = content.end_offset
             missing = apply_scan(self._disk, self._directory, segment, scanner, content, is_active=False)
             loaded += [segment] if missing is None else [segment, missing]
             yield SEGMENT_US

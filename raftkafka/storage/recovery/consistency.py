@@ -78,7 +78,7 @@ def _segments_fit(log: PartitionLog) -> Generator[int, None, bool]:
         end_offset = segment.verified_end_offset()
         segment.release()
         if end_offset != following.base_offset:
-            if end_offset > following.base_offset or not log.has_gaps:
+            if end_offset > following.base_offset or not (log.has_gaps and segment.may_end_before(following.base_offset)):
                 return False
             segment.next_offset = end_offset  # A read in the gap must continue in the next segment.
         yield LOOKUP_US

@@ -25,7 +25,6 @@ from raftkafka.base.errors import CorruptRecord
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.config.topic import LogConfig
 from raftkafka.storage.checkpoints import OFFSET_GAPS_FILE
-from raftkafka.storage.index import MAX_RELATIVE_OFFSET
 from raftkafka.storage.record_batch import HEADER_SIZE, NO_EPOCH, check_header, read_header
 from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
 from raftkafka.storage.recovery.checkpoint import RecoveryCheckpoint
@@ -192,8 +191,7 @@ class CrashRecovery:
         before, segment = self._segments[index - 1], self._segments[index]
         if segment.base_offset == before.next_offset:
             return True
-        is_wide = segment.base_offset - before.base_offset > MAX_RELATIVE_OFFSET // 2  # A gap this wide forces a new segment.
-        return self._has_gaps and before.next_offset < segment.base_offset and (is_wide or segment.base_offset <= self._recovery_point)
+        return self._has_gaps and before.next_offset < segment.base_offset and before.may_end_before(segment.base_offset)
 
     def _drop_from(self, index: int) -> None:
         """Removes the segments from `index` on. Raises instead if no power failure explains the gap before them, because a

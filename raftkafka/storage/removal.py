@@ -88,12 +88,20 @@ Disposal = Reason | StrayLog
 
 def remove_segment(disk: Disk, segment: LogSegment, disposal: Disposal) -> None:
     """Closes a segment, and takes its files out of the log's directory."""
-    if isinstance(disposal, StrayLog) and disk.exists(segment.log_path) and segment.file_size_bytes():
+    if isinstance(disposal, StrayLog) and _has_content(disk, segment):
         disposal.take(segment)
         return
     segment.close()
     for path in segment.paths:
         disk.delete(path)
+
+
+def _has_content(disk: Disk, segment: LogSegment) -> bool:
+    """Returns whether a segment has records, or a transaction index. Without the markers, only that index tells which were aborted."""
+    if disk.exists(segment.log_path) and segment.file_size_bytes():
+        return True
+    index_path = segment.transaction_index.path
+    return disk.exists(index_path) and bool(disk.read_file(index_path))
 
 
 def truncate_segment(segment: LogSegment, offset: int, disposal: Disposal) -> None:

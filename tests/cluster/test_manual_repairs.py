@@ -313,7 +313,9 @@ def test_stray_log_of_one_broker_is_restored(operator: Operator, tmp_path: Path)
     operator.cluster("start", "--node", "3")
     (stray,) = wait_until(lambda: list(operator.data(3).glob("orders-0.*-stray")), what="a stray log")
 
-    operator.raftkafka("kafka-topics", *servers, "--create", "--topic", "orders", "--replica-assignment", "3")
+    operator.raftkafka(
+        "kafka-topics", *servers, "--create", "--topic", "orders", "--replica-assignment", "3", "--config", "retention.ms=-1"
+    )
     operator.cluster("stop", "--node", "3")
     for path in stray.iterdir():
         if path.name != "partition.metadata":

@@ -426,7 +426,7 @@ OUTSIDE_COORDINATORS = {
     "broker.requests.group_request_throttle": "never cancelled",
     "broker.quorum.metadata_publisher": "cancelled only by a snapshot; tests/broker/test_metadata_replay.py does that at every step",
     "broker.quorum.metadata_replay": "part of the tasks of broker.quorum.metadata_publisher",
-    "broker.replicas.repairs": "never cancelled",
+    "broker.replicas.damage_watch": "never cancelled",
     "replication.replica_manager": "never cancelled",
     "replication.transitions": "never cancelled",
 }

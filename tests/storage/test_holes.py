@@ -386,6 +386,21 @@ def test_transaction_keeps_its_outcome_when_the_segment_of_its_marker_is_removed
         stop(world, how)
 
 
+def test_stray_log_gets_the_transaction_index_of_a_missing_segment() -> None:
+    world = LogWorld(ONE_SEGMENT)
+    write_transaction(world, b"first", None, sequence=0)
+    world.log.roll()
+    world.end_transaction(ControlType.ABORT, producer_id=7)
+    world.log.roll()
+    world.append(b"second")
+    stop(world, "stopped")
+    world.disk.remove_externally(f"{DIRECTORY}/{2:020}.log")
+    index = world.disk.read_file(f"{DIRECTORY}/{2:020}.txnindex")
+    world.restart()
+    world.log.truncate_to(0, world.log.new_stray_log("a test", lambda event: None))
+    assert world.disk.read_file(f"{DIRECTORY}.1-stray/{2:020}.txnindex") == index
+
+
 @pytest.mark.parametrize("damage", ["remove", "flip"])
 def test_damaged_transaction_index_is_rebuilt(damage: str) -> None:
     world = LogWorld(ONE_SEGMENT)

@@ -325,7 +325,9 @@ class CaseRun:
             return
         for hanging in self._admin.open_transactions():
             transactions = self.ledger.transactions_at(hanging.current_txn_start_offset)
-            if not self._may_have_lost(TRANSACTION_STATE) and not any(each.has_lost_outcome for each in transactions):
+            has_corrupt_producer_id = all(each.producer_id != hanging.producer_id for each in self.ledger.transactions)
+            has_lost_outcome = any(each.has_lost_outcome for each in transactions)
+            if not (has_corrupt_producer_id or has_lost_outcome or self._may_have_lost(TRANSACTION_STATE)):
                 text = f"the transaction at offset {hanging.current_txn_start_offset} hangs, although a replica had proof of its outcome"
                 raise Violation(text, invariant="a transaction keeps its outcome")
             self._say(f"abort the hanging transaction at offset {hanging.current_txn_start_offset}")

@@ -23,7 +23,7 @@ from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.config.topic import LogConfig
 from raftkafka.storage import producer_snapshots
 from raftkafka.storage.bounds_file import UNKNOWN_OFFSET
-from raftkafka.storage.checkpoints import LEADER_EPOCH_FILE, decode_leader_epochs
+from raftkafka.storage.checkpoints import LEADER_EPOCH_FILE, PARTITION_METADATA_FILE, decode_leader_epochs
 from raftkafka.storage.cleaner.swap import CLEANED_SUFFIX, REPLACED_SUFFIX, SWAP_SUFFIX, finish_swaps
 from raftkafka.storage.damage.opening import DamagedSegments
 from raftkafka.storage.damage.replay import Replay
@@ -234,6 +234,9 @@ class _Opening:
             before_loss=self.before_loss,
         )
         self._segments = found.segments
+        identity_path = f"{self.directory}/{PARTITION_METADATA_FILE}"
+        if self.disk.exists(identity_path):  # An empty log has not made this file durable, and an operator may have filled that log.
+            self.disk.replace_file(identity_path, self.disk.read_file(identity_path))
         yield from found.loading()
         log = self._log_of(found.segments)
         log.epochs.load(self._epochs or [])

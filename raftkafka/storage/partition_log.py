@@ -126,8 +126,11 @@ class PartitionLog:
         """Called when the log needs a flush soon: after a segment roll, or because of `flush.messages` or `flush.ms`."""
         self.on_flushed: Callable[[PartitionLog], None] | None = None
         """Called when a flush completes. `recovery_point` may have advanced."""
-        self.on_recovery_point_lowered: Callable[[PartitionLog], None] | None = None
-        """Called before a truncation below the recovery point, so that its checkpoint can be lowered first."""
+        self.on_recovery_point_lowered: Callable[[PartitionLog, bool], None] | None = None
+        """Called before a truncation below the recovery point, so that its checkpoint can be lowered first.
+
+        The flag says whether the cleaner's offset was lowered too.
+        """
         self._retired: list[LogSegment] = []
         self.on_disk_failure: Callable[[PartitionLog], None] | None = None
         """Called when a failed disk operation has taken the log offline."""
@@ -504,7 +507,6 @@ class PartitionLog:
             self.log_end_offset = end_offset
             self.bounds_row.write(self.bounds)
             self.epochs.truncate_from_end(self.log_end_offset)
-            self.clean_end_offset = min(self.clean_end_offset, self.log_end_offset)
             producer_snapshots.delete_after(self._disk, self.directory, self.log_end_offset)
             if self.producers.last_change_offset >= self.log_end_offset:
                 self.reload_producers()
@@ -525,7 +527,6 @@ class PartitionLog:
             self.log_start_offset = self.log_end_offset = offset
             self.deleted_end_offset = min(self.deleted_end_offset, offset)
             self.damage.set_restored(False)
-            self.clean_end_offset = 0
             self._segments.replace_all(self._disk, LogSegment(self._disk, self.directory, offset), disposal)
             self._segments.active.create_file()  # The file name tells the next startup where the log begins.
             self.bounds_row.write(self.bounds)
@@ -611,13 +612,16 @@ class PartitionLog:
     def _lower_recovery_point(self, offset: int) -> None:
         """Lowers the recovery point before a truncation. Otherwise recovery would trust rewritten data that is not durable.
 
-        The checkpoint is durably replaced before the segment files change.
+        The checkpoints are durably replaced before the segment files change. That includes the cleaner's, because the records that
+        replace the removed ones may not be compacted.
         """
-        if self.recovery_point > offset:
+        was_compacted = self.clean_end_offset > offset
+        self.clean_end_offset = min(self.clean_end_offset, offset)
+        if self.recovery_point > offset or was_compacted:
             self._flush.truncated(offset)
             if self.on_recovery_point_lowered is not None:
                 with _OfflineOnFailure(self):
-                    self.on_recovery_point_lowered(self)
+                    self.on_recovery_point_lowered(self, was_compacted)
 
     def note_gaps(self) -> None:
         """Records that the log may have offset gaps, so that recovery does not treat a gap as corruption."""

@@ -459,3 +459,23 @@ def test_directory_of_an_earlier_topic_is_not_adopted() -> None:
     manager = world._new_manager()
     run_to_completion(manager.adopting(KEY._replace(topic_id=bytes(16)), "events"))
     assert len(manager) == 0
+
+
+@pytest.mark.parametrize("change", ["truncated", "segment removed"])
+def test_cleaner_offset_does_not_outlive_the_records_that_were_compacted(change: str) -> None:
+    """The cleaner reads no keys below its offset, so it would remove a tombstone there and keep the value."""
+    world = filled()
+    world.log.clean_end_offset = 20
+    stop(world, "stopped")
+    world.restart()
+    assert world.log.clean_end_offset == 20
+    path, _ = place_of(world, 15)
+    if change == "truncated":
+        world.log.truncate_to(0, Reason.DAMAGE)
+        for value in VALUES:
+            world.append(value, epoch=3)
+    stop(world, "killed")
+    if change == "segment removed":
+        world.disk.remove_externally(path)
+    world.restart()
+    assert world.log.clean_end_offset == 0

@@ -155,11 +155,11 @@ class LogCheckpoints:
         self._retention.retired += retired
         self._failed(directory, error)
 
-    def recovery_point_lowered(self, log: PartitionLog) -> None:
+    def recovery_point_lowered(self, log: PartitionLog, was_compacted: bool) -> None:
         """Rewrites the checkpoint before committed records are truncated, which happens after an unclean leader election."""
         directory = self._placement.of(log.key)
         self.note(directory, log)
-        if directory.may_claim_more(TopicPartition(log.topic, log.partition), log.recovery_point):
+        if was_compacted or directory.may_claim_more(TopicPartition(log.topic, log.partition), log.recovery_point):
             self.replace_now(directory)
 
     def replace_now(self, directory: LogDirectory) -> None:

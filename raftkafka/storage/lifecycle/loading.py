@@ -160,7 +160,8 @@ def opening_found(
         before_scan=lambda: directory.revoke_clean_marker(disk),
     )
     clean_end_offset = directory.clean_end_offsets.get(place, 0)
-    log.clean_end_offset = clean_end_offset if clean_end_offset <= log.log_end_offset else 0
+    if clean_end_offset <= log.log_end_offset and not log.damage.is_unconfirmed:  # Restored segments may not be compacted.
+        log.clean_end_offset = clean_end_offset
     return log
 
 

@@ -347,6 +347,8 @@ class Transitions:
             registration = self._replicas.image.partition(key)
             if registration is not None and registration.damaged and registration.leader in (NO_NODE, *registration.damaged):
                 self._logs.set_aside(key, now_ms, why="the replica was removed, and no intact one leads")
+            elif registration is not None and partition.log.damage.is_damaged:
+                self._logs.set_aside(key, now_ms, why="the replica was removed before the leader had shown that it has the records")
             else:
                 self._logs.delete(key, now_ms, reason)
 

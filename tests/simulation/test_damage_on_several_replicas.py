@@ -422,3 +422,17 @@ def test_compacted_replica_that_missed_the_consent_keeps_the_records_of_the_acce
     cluster.elect_uncleanly()
     assert_replicas_have(cluster, VALUES[:4] + VALUES[8:])
     assert VALUES[4] in cluster.strays(2)
+
+
+def test_reassignment_keeps_a_damaged_replica_that_has_records_which_the_leader_lacks() -> None:
+    cluster = DamagedCluster((1, 2))
+    cluster.stop(NODES)
+    DAMAGES["first segment removed"](cluster.machine(1).disk)
+    DAMAGES["record corrupt"](cluster.machine(2).disk)
+    cluster.start(*NODES, run_ms=3_000)
+    cluster.read_and_report(2)
+    cluster.world.run_for(3_000)
+    cluster.reassign(1, 3)
+    cluster.world.run_for(3_000)
+    assert cluster.partition.replicas == (1, 3)
+    assert VALUES[0] in cluster.strays(2)

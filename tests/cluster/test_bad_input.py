@@ -25,6 +25,7 @@ from raftkafka.protocol.messages.produce import PartitionProduceData, ProduceReq
 from raftkafka.protocol.registry import APIS
 from raftkafka.storage.record_batch import Record, batches, build_batch
 from tests.cluster.real_cluster import RealCluster
+from tests.cluster.test_damaged_replicas import run_advised_election
 
 pytestmark = pytest.mark.cluster
 
@@ -313,6 +314,9 @@ def test_only_the_corrupt_batch_of_a_killed_node_is_lost(own_cluster: Callable[.
     lost = damage_batch(cluster.node(1).data_dir / "sick-0" / f"{0:020}.log", index=25, position=position)
     cluster.start(1)
     assert read_values(cluster, "well") == [b"%d" % number for number in range(50)]
+    assert "records-lost" not in cluster.log_of(1)
+    run_advised_election(cluster, loss="sick-0")
+    wait_until(lambda: "records-lost" in cluster.log_of(1), what="the accepted loss")
     assert read_values(cluster, "sick") == [b"%d" % number for number in range(50) if number not in lost]
     (line,) = [line for line in cluster.log_of(1).splitlines() if "records-lost" in line]
     assert line.endswith(f"topic=sick partition=0 offsets={lost[0]}-{lost[-1]}")

@@ -105,6 +105,16 @@ def flip_bit_in(segment: Path, value: bytes) -> None:
         file.write(bytes([value[0] ^ 1]))
 
 
+def wait_for_repair(segment: Path, original: bytes) -> None:
+    def is_repaired() -> bool:
+        try:
+            return segment.read_bytes() == original
+        except FileNotFoundError:  # A log that is truncated to its start has no file until its next append.
+            return False
+
+    wait_until(is_repaired, what="the repair")
+
+
 def test_running_leader_with_a_corrupt_batch_hands_over_and_fetches_again(own_cluster: Start) -> None:
     cluster = own_cluster()
     cluster.create_topic("t", replicas=3)
@@ -116,7 +126,7 @@ def test_running_leader_with_a_corrupt_batch_hands_over_and_fetches_again(own_cl
         file.write(bytes(HEADER_SIZE))
 
     assert consume(cluster, "t", len(VALUES)) == VALUES
-    wait_until(lambda: segment.read_bytes() == original, what="the repair")
+    wait_for_repair(segment, original)
     cluster.wait_healed()
     assert "repaired from another replica: t-0" in status_of(cluster.layout).text
 
@@ -134,7 +144,7 @@ def test_restart_repairs_a_corrupt_record_that_only_consumers_have_noticed(own_c
     cluster.stop(damaged)
     cluster.start(damaged)
     assert consume(cluster, "t", len(VALUES)) == VALUES
-    wait_until(lambda: segment.read_bytes() == original, what="the repair")
+    wait_for_repair(segment, original)
 
 
 def test_replica_whose_directory_was_moved_away_fetches_everything_again(own_cluster: Start, tmp_path: Path) -> None:

@@ -210,6 +210,9 @@ class ProcessMemory:
     incomplete_partitions: dict[PartitionKey, None] = attrs.field(factory=dict)
     """The partitions in which the process may have lost records and has not yet caught up."""
     started_with_loss: bool = attrs.field(init=False)
+    started_cleanly: bool = False
+    """Whether no process has had its logs ready between the last graceful shutdown and the start of this one."""
+    has_ready_logs: Callable[[], bool] = lambda: True
     has_damage: bool = False
     """Whether a fault has damaged a file that this process uses."""
     must_retract_clean_shutdown: Callable[[], bool] = lambda: False

@@ -184,10 +184,16 @@ class Invariants:
             config = node.config
             settings = BrokerSettings(min_insync_replicas=config.min_insync_replicas)
             self._metadata = MetadataChecker(memory, settings)
+        before = memory.processes.get(node_id)
+        # A process changes no log before it is ready, so a power failure until then loses nothing.
+        was_idle = before is not None and before.started_cleanly and not before.has_ready_logs()
+        started_cleanly = was_idle or not process.is_unclean_restart
         memory.processes[node_id] = ProcessMemory(
             node_id,
             incarnation_id=components.links.incarnation_id,
-            incomplete_partitions=self._incomplete_partitions(machine, process, node_id),
+            incomplete_partitions=self._incomplete_partitions(machine, node_id, started_cleanly=started_cleanly),
+            started_cleanly=started_cleanly,
+            has_ready_logs=lambda: components.logs.ready,
             has_damage=node_id in self._world.damage.damaged_replicas().values(),
             must_retract_clean_shutdown=lambda: components.lifecycle is not None and components.lifecycle.must_retract_clean_shutdown,
             is_scanning_logs_after_kill=lambda: components.logs.verification.was_killed and not components.logs.ready,
@@ -216,10 +222,10 @@ class Invariants:
             ),
         )
 
-    def _incomplete_partitions(self, machine: Machine, process: SimProcess, node_id: NodeId) -> dict[PartitionKey, None]:
+    def _incomplete_partitions(self, machine: Machine, node_id: NodeId, *, started_cleanly: bool) -> dict[PartitionKey, None]:
         """Returns the partitions in which this process may be missing records. A kill neither adds nor removes any."""
         lost_before, self._losses_at_start[machine.name] = self._losses_at_start.get(machine.name, 0), machine.loss_count
-        if not process.is_unclean_restart:
+        if started_cleanly:
             return {}
         if machine.loss_count != lost_before:
             return dict.fromkeys(key for key, each in self.memory.partitions.items() if node_id in each.mirrors)

@@ -304,7 +304,7 @@ class Nodes:
 
 
 def _reap(pid: int | None) -> None:
-    """Collects the exit status of a child of this process. That also waits for its last thread, which holds its ports and file locks."""
+    """Collects the exit status of a child of this process."""
     if pid is not None:
         with contextlib.suppress(ChildProcessError):
             os.waitpid(pid, 0)

@@ -28,14 +28,16 @@ def command_line_of(pid: int) -> str:
     """The command line of a process, or an empty string if it has exited.
 
     A process has no command line for a moment while it executes a new program, and Python does that twice when it starts on macOS. This
-    function waits for that moment to pass, so that a starting node is not mistaken for one that has exited.
+    function waits for that moment to pass, so that a starting node is not mistaken for one that has exited. It also waits for the last
+    thread of an exiting process, which holds the ports and the file locks.
     """
     with contextlib.suppress(*_UNREADABLE):
         process = psutil.Process(pid)
         for _ in range(_EXEC_ATTEMPTS):
             if command := _command_line(process):
                 return command
-            if process.status() in (psutil.STATUS_ZOMBIE, psutil.STATUS_DEAD) or process.uids().real != os.getuid():
+            has_exited = process.status() in (psutil.STATUS_ZOMBIE, psutil.STATUS_DEAD) and process.num_threads() <= 1
+            if has_exited or process.uids().real != os.getuid():
                 break
             time.sleep(_EXEC_POLL_S)
     return ""

@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 import errno
+import fcntl
 import os
 import socket
+import subprocess
+import sys
 from collections.abc import Callable
+from pathlib import Path
 from types import SimpleNamespace
 from typing import NoReturn
 
@@ -15,6 +19,7 @@ import pytest
 from raftkafka.cluster.network import ports
 from raftkafka.cluster.process_control import console_process
 from raftkafka.cluster.process_control.process_table import command_line_of, is_paused, owner_of
+from raftkafka.cluster.waiting import wait_until
 
 
 def denied(*_: object) -> NoReturn:
@@ -30,6 +35,22 @@ def test_process_that_is_executing_a_new_program_is_not_taken_for_dead(monkeypat
     answers = iter([denied, list, lambda: ["python", "broker"]])
     monkeypatch.setattr(psutil.Process, "cmdline", lambda _: next(answers)())
     assert command_line_of(os.getpid()) == "python broker"
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(sys.platform != "linux", reason="Only Linux shows a process as a zombie while its other threads run.")
+def test_process_has_not_exited_while_a_thread_holds_its_files(tmp_path: Path) -> None:
+    program = f"""
+import ctypes, fcntl, os, threading
+file = open({str(tmp_path / "lock")!r}, "w")
+fcntl.flock(file, fcntl.LOCK_EX)
+threading.Timer(0.1, os._exit, [0]).start()
+ctypes.CDLL(None).pthread_exit(0)
+"""
+    with subprocess.Popen([sys.executable, "-c", program]) as process:
+        wait_until(lambda: not command_line_of(process.pid), what="the exit", interval_s=0.01)
+        with (tmp_path / "lock").open() as file:
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)  # Raises an error if the lock is held.
 
 
 @pytest.mark.slow

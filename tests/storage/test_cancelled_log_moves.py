@@ -9,6 +9,7 @@ from itertools import count, islice
 import pytest
 
 from raftkafka.base.disk import Persist
+from raftkafka.base.errors import ApiError
 from raftkafka.base.scheduler import run_to_completion
 from raftkafka.storage.log_manager import LogManager
 from tests.storage.test_log_moves import CONFIG, PLACE, World, finish_move
@@ -95,3 +96,14 @@ def test_cancelling_the_start_that_resumes_a_move_after_any_step_loses_nothing(m
         if done < limit:
             break
     assert limit > 2
+
+
+def test_log_that_has_lost_its_end_is_not_moved() -> None:
+    """The copy would not know where the log had ended, and could be elected without the operator's consent."""
+    world, source, target = moving()
+    world.log.damage.expected_end_offset = world.log.log_end_offset + 1
+    world.manager.tick(world.now_ms, world.now_ms)
+    assert not list(world.manager.moves)
+    with pytest.raises(ApiError, match="is damaged"):
+        world.manager.move(PLACE, target)
+    assert world.where == source

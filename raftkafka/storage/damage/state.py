@@ -62,6 +62,11 @@ class LogDamage:
         return bool(self.holes) and bool(self.unaccepted_holes)
 
     @property
+    def is_in_doubt(self) -> bool:
+        """Whether the log may lack records, or may have wrong ones. A copy of its batches would not show that."""
+        return self.is_damaged or self.needs_examination or self.is_unconfirmed or self.expected_end_offset > 0
+
+    @property
     def needs_scan(self) -> bool:
         """Whether the next process must scan the whole log. No file lists the holes, so a hole ends as soon as its files are back."""
         return bool(self.holes) or self.needs_examination or self.is_unconfirmed

@@ -97,7 +97,7 @@ class LogRelocation:
             return
         if log.offline_reason is not None:
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"the log of {log.topic}-{log.partition} is offline: {log.offline_reason}")
-        if log.damage.is_damaged:
+        if log.damage.is_in_doubt:
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"the log of {log.topic}-{log.partition} is damaged, and cannot be copied")
         try:
             begun = self._moves.begin(log, target)
@@ -170,7 +170,7 @@ class LogRelocation:
                 self._removal.schedule(old.directory, old.path, old.name, Reason.COPY, due_ms=now_ms + delete_delay_ms)
             else:
                 self._removal.set_aside(old.directory, old.name, old.name, why="the partition has a newer log in another log directory")
-        for damaged in [move for move in self._moves if move.log.damage.is_damaged or move.log.damage.needs_examination]:
+        for damaged in [move for move in self._moves if move.log.damage.is_in_doubt]:
             self._moves.end(damaged)
             self._keep(damaged, why="the source log of the move is damaged")
         move = self._moves.work(now_ms)

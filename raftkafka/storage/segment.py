@@ -207,14 +207,18 @@ class LogSegment:
     def _look_up(self, offset: int) -> tuple[int, BatchHeader | None]:
         """Returns the position and header of the batch that contains or follows `offset`, or the segment's size and None.
 
-        Raises `CorruptRecord` if the index or a batch length leads past that batch. Neither has a checksum, and a reader would silently
-        skip records.
+        Raises `CorruptRecord` if the index, a batch length or a base offset leads past that batch. None of them has a checksum, and a
+        reader would silently skip records. The search begins at an earlier batch, whose end shows whether a base offset is too low.
         """
-        indexed = end = self.offset_index.floor(offset)
+        indexed = end = self.offset_index.floor(offset - 1)
+        end_offset = self.base_offset
         for position, header in self._headers(indexed):
             if 0 < indexed == position and header.base_offset > offset:
                 raise CorruptRecord(f"{self._offset_index.path}: the entry for offset {offset} leads to offset {header.base_offset}")
-            if header.base_offset + header.last_offset_delta >= offset:
+            if header.base_offset < end_offset:
+                raise CorruptRecord(f"{self.log_path} at position {position}: offset {header.base_offset} is out of order")
+            end_offset = header.next_offset
+            if end_offset > offset:
                 return position, header
             end = position + header.batch_length + LENGTH_OVERHEAD
         for hole in self.holes:

@@ -479,3 +479,79 @@ def test_cleaner_offset_does_not_outlive_the_records_that_were_compacted(change:
         world.disk.remove_externally(path)
     world.restart()
     assert world.log.clean_end_offset == 0
+
+
+def transact(world: LogWorld, value: bytes, *, producer_id: int, sequence: int) -> None:
+    world.append(value, producer_id=producer_id, producer_epoch=0, base_sequence=sequence, is_transactional=True)
+
+
+def copy_of(world: LogWorld) -> LogWorld:
+    """Returns a follower that has fetched the whole log."""
+    follower = LogWorld(ONE_SEGMENT)
+    while follower.log.log_end_offset < world.log.log_end_offset:
+        follower.log.append_as_follower(world.log.read(follower.log.log_end_offset, max_bytes=1 << 20).records[0])
+    return follower
+
+
+@pytest.mark.parametrize("lost_producer", [7, 8])
+def test_hole_of_one_offset_gets_the_commit_marker_that_no_other_marker_replaces(lost_producer: int) -> None:
+    world = LogWorld(ONE_SEGMENT)
+    for producer_id in (7, 8):
+        transact(world, b"committed-%d" % producer_id, producer_id=producer_id, sequence=0)
+    world.log.roll()
+    world.end_transaction(ControlType.COMMIT, producer_id=lost_producer)
+    world.log.roll()
+    transact(world, b"committed too", producer_id=15 - lost_producer, sequence=1)
+    world.end_transaction(ControlType.COMMIT, producer_id=15 - lost_producer)
+    stop(world, "stopped")
+    world.disk.remove_externally(f"{DIRECTORY}/{2:020}.log")
+    world.restart()
+    assert world.give_up_holes() == [(2, 3)]
+    assert read_committed(copy_of(world)) == [b"committed-7", b"committed-8", b"committed too"]
+
+
+@pytest.mark.parametrize("has_snapshots", [True, False])
+def test_abort_marker_without_an_index_entry_does_not_reach_across_a_hole(has_snapshots: bool) -> None:
+    """Such a marker remains when compaction has removed the aborted records."""
+    world = LogWorld(ONE_SEGMENT)
+    write_transaction(world, b"committed", None, sequence=0)
+    world.log.roll()
+    world.end_transaction(ControlType.COMMIT, producer_id=7)
+    world.log.roll()
+    world.end_transaction(ControlType.ABORT, producer_id=7)
+    stop(world, "stopped")
+    for path in list(world.disk.files_in(DIRECTORY)):
+        if path == f"{DIRECTORY}/{2:020}.log" or (path.endswith(".snapshot") and not has_snapshots):
+            world.disk.remove_externally(path)
+    world.restart()
+    assert world.give_up_holes() == [(2, 3)]
+    assert read_committed(world) == [b"committed"]
+
+
+def test_snapshot_proves_that_an_aborted_transaction_began_before_a_hole() -> None:
+    world = LogWorld(ONE_SEGMENT)
+    write_transaction(world, b"aborted", None, sequence=0)
+    world.log.roll()
+    world.append(b"unrelated")
+    world.log.roll()
+    world.end_transaction(ControlType.ABORT, producer_id=7)
+    stop(world, "stopped")
+    for name in (f"{2:020}.log", f"{3:020}.txnindex"):
+        world.disk.remove_externally(f"{DIRECTORY}/{name}")
+    world.restart()
+    assert world.give_up_holes() == [(2, 3)]
+    assert read_committed(world) == []
+
+
+@pytest.mark.parametrize("has_gaps", [False, True])
+def test_read_never_skips_a_batch_whose_base_offset_is_too_low(has_gaps: bool) -> None:
+    for offset in range(1, 20, 2):
+        world = filled(attrs.evolve(ONE_SEGMENT, index_interval_bytes=1 if offset % 4 == 1 else 400))
+        if has_gaps:
+            world.log.note_gaps()
+        path, position = place_of(world, offset)
+        stop(world, "stopped")
+        world.disk.overwrite_externally(path, position, struct.pack(">q", offset - 1))
+        world.restart()
+        with pytest.raises(ApiError):
+            world.log.read(offset, max_bytes=1 << 20)

@@ -18,6 +18,7 @@ from raftkafka.storage.record_batch import (
     build_batch,
     build_end_transaction_marker,
     patch_offset_and_epoch,
+    read_end_transaction_marker,
     read_header,
     with_header,
 )
@@ -28,23 +29,35 @@ MAX_EMPTY_BATCH_OFFSETS = MAX_RELATIVE_OFFSET // 4
 
 
 def finding_open_transactions(segments: SegmentList) -> Generator[int, None, dict[int, set[int]]]:
-    """Returns the producers that have an open transaction before each hole, by its start offset. Raises `CorruptRecord` or `DiskError`."""
+    """Returns the producers that need a marker in each hole, by its start offset. Raises `CorruptRecord` or `DiskError`.
+
+    Each has an open transaction before the hole. A hole may have no room for more markers than it has lost, so a producer is left out if
+    its first marker after the hole is a commit.
+    """
     found: dict[int, set[int]] = {}
     producer_ids: set[int] = set()
+    before_last_hole: set[int] = set()
+    with_later_marker: set[int] = set()
     if not any(segment.holes for segment in segments):
         return found
     for count, item in enumerate((item for segment in segments for item in segment.walk_with_holes()), 1):
         if count % BATCHES_PER_STEP == 0:
             yield BATCHES_PER_STEP * WALK_US
-        if not isinstance(item, Hole):
-            _, header = item
-            if header.is_control:
-                producer_ids.discard(header.producer_id)
-            elif header.is_transactional:
-                producer_ids.add(header.producer_id)
-        elif item.start_offset < item.end_offset:
-            found[item.start_offset] = producer_ids
-            producer_ids = set()
+        if isinstance(item, Hole):
+            if item.start_offset < item.end_offset:
+                found[item.start_offset] = before_last_hole = producer_ids
+                producer_ids, with_later_marker = set(), set()
+            continue
+        position, header = item
+        if header.is_control:
+            producer_ids.discard(header.producer_id)
+            if header.producer_id in before_last_hole and header.producer_id not in with_later_marker:
+                with_later_marker.add(header.producer_id)
+                marker = read_end_transaction_marker(segments.at(header.base_offset).read_batch(position, header))
+                if marker is not None and marker.control_type is ControlType.COMMIT:
+                    before_last_hole.discard(header.producer_id)
+        elif header.is_transactional:
+            producer_ids.add(header.producer_id)
     return found
 
 

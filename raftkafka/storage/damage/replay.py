@@ -32,6 +32,8 @@ class Replay:
         self._epochs = LeaderEpochCache(lambda: log.log_end_offset)
         self._aborts: dict[int, AbortedTransaction] = {}
         """The new entries of the transaction indexes, by the offset of their markers."""
+        self._proved_from_offset = 0
+        """An open transaction that began before this offset may have ended in a hole."""
 
     def replaying(self) -> Generator[int, None, None]:
         """Replays the log in steps, and replaces its derived state. Raises `CorruptRecord` or `DiskError`."""
@@ -47,11 +49,13 @@ class Replay:
         for segment in log.segments:
             if first_offset < segment.base_offset <= intact_end_offset:
                 producer_snapshots.write(disk, log.directory, self._producers, segment.base_offset)
+            elif self._proved_from_offset:
+                self._load_snapshot(segment.base_offset)
             yield from self._replaying_segment(segment)
             yield SEGMENT_US
         for entry in self._known_aborts:
             if entry.last_offset >= intact_end_offset:
-                self._aborts[entry.last_offset] = _merged(entry, self._aborts.get(entry.last_offset), holes)
+                self._aborts[entry.last_offset] = _merged(entry, self._aborts.get(entry.last_offset))
         self._replace_indexes()
         log.epochs.clear()
         log.epochs.extend(self._epochs.entries)
@@ -60,18 +64,28 @@ class Replay:
         log.damage.open_before = yield from finding_open_transactions(log.segments)
         log.indexes_rebuilt()
 
+    def _load_snapshot(self, offset: int) -> None:
+        """Continues with the producer state that was stored at this offset, if there is one."""
+        stored = ProducerStates()
+        producer_snapshots.load_newest(self._disk, self._log.directory, stored, offset, offset)
+        if len(stored):
+            self._producers = stored
+            self._proved_from_offset = 0
+
     def _replaying_segment(self, segment: LogSegment) -> Generator[int, None, None]:
         for count, item in enumerate(segment.walk_with_holes(), 1):
             if isinstance(item, Hole):
                 self._keep_epochs_of(item)
                 replay_hole(self._producers, item, self._known_aborts)
+                if item.may_have_markers and item.start_offset < item.end_offset:
+                    self._proved_from_offset = item.end_offset
                 continue
             position, header = item
             if header.partition_leader_epoch != self._epochs.latest_epoch:
                 self._epochs.assign(header.partition_leader_epoch, header.base_offset)
             entry = replay_batch(self._producers, segment, position, header)
             if entry is not None:
-                self._aborts[entry.last_offset] = entry
+                self._aborts[entry.last_offset] = entry._replace(first_offset=max(entry.first_offset, self._proved_from_offset))
             if count % BATCHES_PER_STEP == 0:
                 yield BATCHES_PER_STEP * WALK_US
 
@@ -93,13 +107,11 @@ class Replay:
             segment.transaction_index.replace(entries[segment])
 
 
-def _merged(known: AbortedTransaction, replayed: AbortedTransaction | None, holes: Sequence[Hole]) -> AbortedTransaction:
+def _merged(known: AbortedTransaction, replayed: AbortedTransaction | None) -> AbortedTransaction:
     """Returns a stored entry, corrected by what the batches prove. It may be corrupt, and release 0.6.0 left out corrupt batches."""
     if replayed is None:
         return known._replace(last_stable_offset=min(known.last_stable_offset, known.last_offset + 1))
-    between = [hole for hole in holes if replayed.first_offset < hole.end_offset and hole.start_offset < known.first_offset]
-    may_span_two_transactions = any(hole.may_have_markers for hole in between)
-    if known.producer_id == replayed.producer_id and (known.first_offset < replayed.first_offset or may_span_two_transactions):
+    if known.producer_id == replayed.producer_id and known.first_offset < replayed.first_offset:
         return replayed._replace(
             first_offset=known.first_offset, last_stable_offset=min(known.last_stable_offset, replayed.last_stable_offset)
         )

@@ -20,7 +20,7 @@ from raftkafka.protocol.fetch_codec import FetchPartitionResult
 from raftkafka.replication.partition import Partition
 from raftkafka.replication.replicas import Replicas
 from raftkafka.storage.damage.holes import Hole
-from raftkafka.storage.partition_log import LogRead
+from raftkafka.storage.partition_log import LogRead, PartitionLog
 
 RETURN_GRACE_MS = 5_000
 """How long a damaged leader expects an intact replica that is down. When a whole cluster starts, its nodes do not return together."""
@@ -69,6 +69,12 @@ def describe_hole(replicas: Replicas, partition: Partition, offset: int, result:
     result.records = read.records
     result.records_size = read.size_bytes
     return True
+
+
+def follower_read_offset(log: PartitionLog, offset: int) -> int:
+    """Returns where a follower's read begins. A follower that ends inside a hole needs all of that hole's markers."""
+    hole = log.damage.hole_at(offset)
+    return offset if hole is None else max(hole.start_offset, log.log_start_offset)
 
 
 def serves_holes(replicas: Replicas, partition: Partition) -> bool:

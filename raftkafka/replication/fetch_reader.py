@@ -18,7 +18,7 @@ from __future__ import annotations
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_TOPIC_ID, NodeId, PartitionKey, TopicId
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchPartitionResult
-from raftkafka.replication.damaged_reads import describe_hole, read_for_consumer
+from raftkafka.replication.damaged_reads import describe_hole, follower_read_offset, read_for_consumer
 from raftkafka.replication.fetch_context import FetchContext, FetchedPartition
 from raftkafka.replication.partition import NO_REPLICA, Leader, Partition
 from raftkafka.replication.preferred_replica import preferred_read_replica
@@ -169,7 +169,8 @@ def _read(
     elif log.damage.holes and describe_hole(replicas, partition, offset, result):
         return
     else:
-        batches = log.read(offset, max_bytes=max_bytes, end_offset=end_offset, at_least_one_batch=at_least_one_batch)
+        start_offset = follower_read_offset(log, offset) if log.damage.holes else offset
+        batches = log.read(start_offset, max_bytes=max_bytes, end_offset=end_offset, at_least_one_batch=at_least_one_batch)
     result.records = batches.records
     result.records_size = batches.size_bytes
     if throttled:

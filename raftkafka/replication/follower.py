@@ -15,6 +15,7 @@ Invariants
 from __future__ import annotations
 
 import enum
+from itertools import pairwise
 
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import ErrorCode
@@ -23,9 +24,9 @@ from raftkafka.base.rules import Rule
 from raftkafka.metadata.damage_marks import Mark
 from raftkafka.protocol.fetch_codec import FetchPartitionResult
 from raftkafka.replication.partition import UNKNOWN_OFFSET, Partition
-from raftkafka.replication.refetch import Refetch, is_compacted, refetch_offset
+from raftkafka.replication.refetch import Refetch, has_records, is_compacted, refetch_offset
 from raftkafka.replication.replicas import Replicas
-from raftkafka.storage.record_batch import batches
+from raftkafka.storage.record_batch import HEADER_SIZE, batches, read_header
 from raftkafka.storage.removal import Disposal, Reason
 
 UNKNOWN_EPOCH = -1
@@ -62,9 +63,9 @@ def apply_fetched(replicas: Replicas, partition: Partition, result: FetchPartiti
         return _begin_showing(partition)
     end_offset, high_watermark = log.log_end_offset, partition.high_watermark
     for buffer in result.records:
-        if len(buffer):
-            if log.log_end_offset == log.log_start_offset:
-                _start_log_at_batch(partition, buffer)
+        if len(buffer) >= HEADER_SIZE:
+            if read_header(buffer).base_offset < log.log_end_offset:
+                _make_room(replicas, partition, buffer)
             log.append_as_follower(buffer)
     _update_high_watermark(replicas, partition, result.high_watermark)
     start_moved = result.log_start_offset > log.deleted_end_offset and _follow_log_start(replicas, partition, result.log_start_offset)
@@ -152,6 +153,7 @@ def _continue_refetch(replicas: Replicas, partition: Partition, refetch: Refetch
         return FetchAction.RETRY
     offset = refetch.next_offset
     if result.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
+        refetch.next_offset = log.log_start_offset  # After the truncation, the log would restart and lose its first records too.
         refetch.skip_to(log, _deleted_end_offset(result), is_expected=not log.damage.is_restored)
         refetch.skip_to(log, result.log_start_offset, is_expected=False)
     elif result.error_code:
@@ -216,17 +218,24 @@ def _divergence(replicas: Replicas, partition: Partition, offset: int) -> Dispos
     return log.new_stray_log(why, replicas.outputs.append)
 
 
-def _start_log_at_batch(partition: Partition, records: Buffer) -> None:
-    """Moves the start of an empty log back to the base offset of the first fetched batch.
+def _make_room(replicas: Replicas, partition: Partition, records: Buffer) -> None:
+    """Moves the log end offset back to fetched batches that begin before it, unless they may be corrupt. That has two valid causes.
 
-    After DeleteRecords, the leader's log start offset may be in the middle of a batch, and the leader sends that whole batch. The follower
-    appends the whole batch too, and then advances its log start offset to the leader's.
+    After DeleteRecords, the leader's log start offset may be in the middle of a batch. An empty follower appends the whole batch, and then
+    advances its log start offset. And a leader sends batches without records for the whole of a hole whose loss was accepted.
     """
     log = partition.log
-    _, first = next(batches(records), (0, None))
-    if first is not None and first.base_offset < log.log_end_offset <= first.last_offset:
-        log.truncate_fully_and_start_at(first.base_offset, Reason.RETENTION)
+    end_offset = log.log_end_offset
+    headers = [header for _, header in batches(records) if header.base_offset <= end_offset]
+    is_contiguous = all(header.next_offset == following.base_offset for header, following in pairwise(headers))
+    if not headers or not is_contiguous or headers[-1].next_offset <= end_offset:
+        return
+    if end_offset == log.log_start_offset:
+        log.truncate_fully_and_start_at(headers[0].base_offset, Reason.RETENTION)
         partition.clamp_high_watermark()
+    elif not any(map(has_records, headers)):
+        stray = log.new_stray_log("an operator has accepted that the leader lacks these records", replicas.outputs.append)
+        _truncate(replicas, partition, headers[0].base_offset, reason="accepted-loss", disposal=stray)
 
 
 def _has_unverifiable_tail(partition: Partition, leader_log_start_offset: int) -> bool:

@@ -49,7 +49,7 @@ class Refetch:
                 raise CorruptRecord(f"the batch at offset {header.base_offset} has leader epoch {header.partition_leader_epoch}")
             self.last_epoch = header.partition_leader_epoch
             self.skip_to(log, header.base_offset, is_expected=is_compacted(log))
-            if not _has_records(header):
+            if not has_records(header):
                 covers_hole = header.max_timestamp == NO_TIMESTAMP  # An empty batch of the cleaner keeps its timestamp.
                 self.skip_to(log, header.next_offset, is_expected=is_compacted(log) and not covers_hole)
             self.next_offset = max(self.next_offset, header.next_offset)
@@ -71,13 +71,13 @@ def _can_read_records(log: PartitionLog, *, start_offset: int, end_offset: int) 
             offset = hole.end_offset
             continue
         read = log.read(offset, max_bytes=1)
-        if any(_has_records(header) and header.base_offset < end_offset for buffer in read.records for _, header in batches(buffer)):
+        if any(has_records(header) and header.base_offset < end_offset for buffer in read.records for _, header in batches(buffer)):
             return True
         offset = max(read.next_offset, offset + 1)
     return False
 
 
-def _has_records(header: BatchHeader) -> bool:
+def has_records(header: BatchHeader) -> bool:
     return header.record_count > 0 and not header.is_control
 
 

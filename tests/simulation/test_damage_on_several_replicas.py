@@ -436,3 +436,34 @@ def test_reassignment_keeps_a_damaged_replica_that_has_records_which_the_leader_
     cluster.world.run_for(3_000)
     assert cluster.partition.replicas == (1, 3)
     assert VALUES[0] in cluster.strays(2)
+
+
+def test_damaged_follower_keeps_its_prefix_if_the_leader_starts_at_the_end_of_its_hole() -> None:
+    cluster = DamagedCluster((1, 2))
+    cluster.stop(NODES)
+    for damage in ("first segment removed", "middle segment removed"):
+        DAMAGES[damage](cluster.machine(1).disk)
+    DAMAGES["middle segment removed"](cluster.machine(2).disk)
+    cluster.start(*NODES, run_ms=6_000)
+    assert cluster.log(2).log_start_offset == 0 and cluster.strays(2) == b""
+    cluster.elect_uncleanly()
+    assert_replicas_have(cluster, VALUES[8:])
+    assert VALUES[0] in cluster.strays(2)
+
+
+@pytest.mark.parametrize("returns_first", [False, True], ids=["after the consent", "before the consent"])
+def test_follower_that_ends_inside_an_accepted_hole_fetches_the_whole_hole(returns_first: bool) -> None:
+    """Only the whole hole has all the transaction markers that the follower needs."""
+    cluster = DamagedCluster((1, 2), min_isr=1)
+    cluster.stop([2])
+    cluster.produce(b"lost")
+    cluster.log(1).roll()
+    cluster.produce(b"last")
+    cluster.stop([1])
+    DAMAGES["last segment removed"](cluster.machine(1).disk)
+    cluster.start(1, *([2] if returns_first else []), run_ms=6_000)
+    cluster.elect_uncleanly()
+    cluster.wait(lambda: not cluster.log(1).damage.is_damaged)
+    cluster.start(*([] if returns_first else [2]))
+    assert_replicas_have(cluster, [*VALUES[:8], b"last"])
+    assert all(value in cluster.strays(2) for value in VALUES[8:])

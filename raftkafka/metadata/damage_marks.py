@@ -17,7 +17,9 @@ DAMAGE_RESOURCE_TYPE = 1_001
 class Mark(enum.StrEnum):
     DAMAGED = "damaged"
     LOSS_ACCEPTED = "loss-accepted"
-    """The replica is still damaged. As the leader it gives up its holes, and as a follower the records that the leader lacks."""
+    """The replica is still damaged, and gives up its holes if it leads. An operator has seen them as the leader's."""
+    MAY_SET_ASIDE = "may-set-aside"
+    """The replica is still damaged, and sets aside the records that its leader lacks. Nobody has accepted the loss of its own holes."""
 
 
 def mark_record(key: PartitionKey, node_id: NodeId, mark: Mark | None) -> ConfigRecord:

@@ -163,7 +163,7 @@ def _continue_refetch(replicas: Replicas, partition: Partition, refetch: Refetch
     if refetch.next_offset < log.log_end_offset:
         return FetchAction.MOVED if refetch.next_offset > offset else FetchAction.RETRY
     registration = replicas.image.partition(partition.key)
-    has_consent = registration is not None and (replicas.node_id, Mark.LOSS_ACCEPTED) in registration.marks
+    has_consent = registration is not None and (replicas.node_id, Mark.MAY_SET_ASIDE) in registration.marks
     if refetch.leader_lacks_records and not has_consent:
         refetch.awaits_consent = True
         return FetchAction.WAIT_FOR_METADATA

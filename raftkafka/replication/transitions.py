@@ -225,7 +225,7 @@ class Transitions:
             return  # The controller's response to an ISR proposal was newer than this metadata.
         new_epoch = registration.leader_epoch > partition.leader_epoch or partition.is_leaving
         if partition.refetch is not None and partition.refetch.awaits_consent:
-            new_epoch = new_epoch or (self._replicas.node_id, Mark.LOSS_ACCEPTED) in registration.marks
+            new_epoch = new_epoch or (self._replicas.node_id, Mark.MAY_SET_ASIDE) in registration.marks
         partition.is_leaving = self._replicas.node_id not in registration.replicas
         partition.leader_epoch = registration.leader_epoch
         self._accept_losses(partition, registration)

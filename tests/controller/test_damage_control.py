@@ -68,7 +68,7 @@ def test_consent_stays_with_each_damaged_replica_until_it_is_repaired() -> None:
     world.call(ElectLeadersRequest(election_type=1, topic_partitions=None, timeout_ms=0))
     report(world, 2, is_damaged=False)
     report(world, 1)
-    assert world.partition("t").marks == ((1, Mark.LOSS_ACCEPTED),)
+    assert world.partition("t").marks == ((1, Mark.MAY_SET_ASIDE),)
 
 
 def test_unclean_election_accepts_no_loss_that_a_live_replica_may_repair() -> None:

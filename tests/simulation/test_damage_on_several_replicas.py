@@ -467,3 +467,19 @@ def test_follower_that_ends_inside_an_accepted_hole_fetches_the_whole_hole(retur
     cluster.start(*([] if returns_first else [2]))
     assert_replicas_have(cluster, [*VALUES[:8], b"last"])
     assert all(value in cluster.strays(2) for value in VALUES[8:])
+
+
+def test_consent_does_not_cover_the_holes_of_a_follower_that_leads_later() -> None:
+    cluster = DamagedCluster((1, 2), min_isr=1)
+    cluster.stop([2, 1])
+    DAMAGES["middle segment removed"](cluster.machine(1).disk)
+    DAMAGES["first segment zeroed"](cluster.machine(2).disk)
+    cluster.start(1, 2, run_ms=5_000)
+    cluster.stop([2])
+    cluster.elect_uncleanly()
+    cluster.wait(lambda: not cluster.log(1).damage.is_damaged)
+    cluster.kill([1])
+    cluster.start(2, run_ms=15_000)
+    cluster.elect_uncleanly()
+    cluster.world.run_for(3_000)
+    assert cluster.partition.leader == 2 and cluster.log(2).damage.is_damaged

@@ -93,7 +93,8 @@ class _Elections:
             raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"No such partition as {topic_name}-{index}")
         key = PartitionKey(topic.topic_id, index)
         if self._election is Election.UNCLEAN and (waiting := self._awaiting_consent(key, partition)):
-            self.consents += [mark_record(key, node_id, Mark.LOSS_ACCEPTED) for node_id in waiting]
+            for node_id in waiting:
+                self.consents.append(mark_record(key, node_id, Mark.LOSS_ACCEPTED if node_id == partition.leader else Mark.MAY_SET_ASIDE))
             return
         if key in self.changes or self._is_satisfied(partition):
             raise ApiError(ErrorCode.ELECTION_NOT_NEEDED, "Leader election not needed for topic partition.")

@@ -280,7 +280,7 @@ class TransactionIndex:
         _append_to(self._disk, self.path, b"")
 
     def append(self, aborted: AbortedTransaction) -> None:
-        data = _encode_aborted([aborted])
+        data = encode_aborted([aborted])
         self._entries.append(aborted)
         self.checksum = crc32c(data, self.checksum)
         _append_to(self._disk, self.path, data)
@@ -302,13 +302,13 @@ class TransactionIndex:
     def replace(self, entries: list[AbortedTransaction]) -> None:
         """Replaces all entries atomically and durably. It blocks on the disk, but only if they differ."""
         if entries != self._entries:
-            self._disk.replace_file(self.path, _encode_aborted(entries))
+            self._disk.replace_file(self.path, encode_aborted(entries))
             self._set_entries(entries)
 
     def _set_entries(self, entries: list[AbortedTransaction]) -> None:
         self._entries = entries
         self._block_first_offsets.clear()
-        self.checksum = crc32c(_encode_aborted(entries)) if entries else 0
+        self.checksum = crc32c(encode_aborted(entries)) if entries else 0
 
 
 def decode_aborted(data: bytes) -> list[AbortedTransaction]:
@@ -326,7 +326,8 @@ def combined_checksum(checksums: Iterable[int]) -> int:
     return 1 + sum(checksums)
 
 
-def _encode_aborted(entries: Iterable[AbortedTransaction]) -> bytes:
+def encode_aborted(entries: Iterable[AbortedTransaction]) -> bytes:
+    """Returns the content of a transaction index with these entries."""
     return b"".join(_ABORTED_ENTRY.pack(_ABORTED_VERSION, *entry) for entry in entries)
 
 

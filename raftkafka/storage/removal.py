@@ -13,7 +13,8 @@ from itertools import count
 from raftkafka.base.disk import Disk, write_new_file
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.storage.checkpoints import OFFSET_GAPS_FILE, PARTITION_METADATA_FILE
-from raftkafka.storage.segment import LOG_SUFFIX, LogSegment
+from raftkafka.storage.index import encode_aborted
+from raftkafka.storage.segment import LOG_SUFFIX, TRANSACTION_INDEX_SUFFIX, LogSegment
 
 MAX_NAME_LENGTH = 255
 STRAY_SUFFIX = "-stray"
@@ -55,12 +56,14 @@ class StrayLog:
             self._disk.rename(path, self._file(path.rpartition("/")[2]))
 
     def copy(self, segment: LogSegment, *, position: int, base_offset: int) -> None:
-        """Copies the bytes of a segment from `position` on to a new segment here. It blocks the node for as long as that takes."""
+        """Copies a segment from `position` on to a new segment here. It blocks the node for as long as that takes."""
         size_bytes = segment.file_size_bytes()
         if position < size_bytes:
             with contextlib.closing(self._disk.open(self._file(f"{base_offset:020d}{LOG_SUFFIX}"), create=True)) as file:
                 for start in range(position, size_bytes, COPY_CHUNK_BYTES):
                     file.append([segment.read_bytes(start, min(COPY_CHUNK_BYTES, size_bytes - start))])
+            if aborts := [entry for entry in segment.transaction_index.entries if entry.last_offset >= base_offset]:
+                write_new_file(self._disk, self._file(f"{base_offset:020d}{TRANSACTION_INDEX_SUFFIX}"), encode_aborted(aborts))
 
     def _file(self, name: str) -> str:
         if self._path is None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 import struct
+from itertools import count, islice
 
 import attrs
 import pytest
@@ -15,7 +16,10 @@ from raftkafka.simulation.faults.file_damage import damage_file
 from raftkafka.simulation.read_committed import committed_records
 from raftkafka.storage.bounds_file import BOUNDS_FILE
 from raftkafka.storage.damage.lost_end import accept_end
+from raftkafka.storage.index import decode_aborted
 from raftkafka.storage.record_batch import HEADER_SIZE, ControlType, batches
+from raftkafka.storage.recovery.consistency import Expectation
+from raftkafka.storage.recovery.log_recovery import opening_log
 from raftkafka.storage.removal import Reason
 from tests.storage.compact_world import CompactWorld
 from tests.storage.log_world import DIRECTORY, KEY, SMALL, LogWorld, replicated
@@ -555,3 +559,66 @@ def test_read_never_skips_a_batch_whose_base_offset_is_too_low(has_gaps: bool) -
         world.restart()
         with pytest.raises(ApiError):
             world.log.read(offset, max_bytes=1 << 20)
+
+
+def test_wrong_leader_epoch_for_a_hole_does_not_hide_intact_batches() -> None:
+    world = filled(ONE_SEGMENT)
+    path, position = place_of(world, 15)
+    stop(world, "stopped")
+    world.disk.flip_bit(path, position + HEADER_SIZE + 8)
+    world.disk.replace_file(f"{DIRECTORY}/leader-epoch-checkpoint", b"0\n3\n0 0\n1 10\n2 2")  # The last line lacks a digit.
+    world.restart()
+    assert world.log.epochs.entries == [(0, 0), (1, 10), (2, 20)]
+
+
+@pytest.mark.parametrize("is_last", [False, True])
+def test_kill_after_any_step_of_a_scan_keeps_the_entry_of_a_lost_abort_marker(is_last: bool) -> None:
+    for step_count in count():
+        world = LogWorld(ONE_SEGMENT)
+        path, position = place_of(world, write_transaction(world, b"aborted", ControlType.ABORT, sequence=0))
+        if not is_last:
+            world.append(b"unrelated")
+        stop(world, "killed")
+        world.disk.overwrite_externally(path, position, bytes(HEADER_SIZE))
+        expected = Expectation(bounds=world.log.bounds, knows_start=True, knows_end=True, may_be_torn=False)
+        arguments = {"topic": "events", "partition": 0, "topic_id": KEY.topic_id, "config": ONE_SEGMENT, "expected": expected}
+        steps = opening_log(world.disk, DIRECTORY, log_start_offset=0, recovery_point=0, clean=False, observe=print, **arguments)
+        steps_done = len(list(islice(steps, step_count)))
+        world.restart()
+        assert [entry.first_offset for entry in world.log.aborted_transactions(0, 3)] == [0]
+        if steps_done < step_count:
+            break
+
+
+def test_stray_log_gets_the_index_entries_of_a_segment_that_is_copied_in_part() -> None:
+    world = LogWorld(ONE_SEGMENT)
+    for sequence in range(2):
+        write_transaction(world, b"aborted", ControlType.ABORT, sequence=sequence)
+    _, second = world.log.aborted_transactions(0, 6)
+    world.log.truncate_to(3, world.log.new_stray_log("a test", lambda event: None))
+    assert decode_aborted(world.disk.read_file(f"{DIRECTORY}.1-stray/{3:020}.txnindex")) == [second]
+
+
+def test_records_that_are_missing_among_restored_segments_are_damage() -> None:
+    world = filled()
+    backup = after_retention(world)
+    stop(world, "stopped")
+    for number, (path, data) in enumerate(backup.items()):
+        world.disk.replace_file(path, data if number else data[:-1])
+    world.restart()
+    assert world.log.damage.is_damaged
+
+
+def test_segment_that_was_moved_away_and_does_not_come_back_is_damage() -> None:
+    """Other replicas have its records, because no broker has deleted them."""
+    world = filled()
+    first, second = (segment.log_path for segment in list(world.log.segments)[:2])
+    data = world.disk.read_file(first)
+    stop(world, "stopped")
+    for path in (first, second):
+        world.disk.remove_externally(path)
+    world.restart()
+    stop(world, "stopped")
+    world.disk.replace_file(first, data)
+    world.restart()
+    assert world.log.damage.is_damaged

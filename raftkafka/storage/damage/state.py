@@ -95,10 +95,10 @@ class LogDamage:
             self._forget_unused_consent()
             self.on_change(None)
 
-    def load(self, *, start_offset: int, end_offset: int, former_start_offset: int) -> None:
+    def load(self, *, start_offset: int, end_offset: int, deleted_end_offset: int) -> None:
         """Like `update`, for a log that has just been scanned at startup.
 
-        Restored segments need not reach `former_start_offset`, where the log started without them. It has lost nothing in between.
+        Restored segments need not reach `deleted_end_offset`, up to which this broker had deleted its segments. That gap is no damage.
         """
         path = f"{self._directory}/{ACCEPTED_LOSS_FILE}"
         text = self._disk.read_file(path) if self._disk.exists(path) else b""
@@ -107,7 +107,7 @@ class LogDamage:
         self.is_unconfirmed = True
         self.update(start_offset=start_offset, end_offset=end_offset)
         self._forget_unused_consent()
-        if gaps := [hole for hole in self.unaccepted_holes if hole.is_missing and hole.end_offset <= former_start_offset]:
+        if gaps := [hole for hole in self.unaccepted_holes if hole.is_missing and hole.end_offset == deleted_end_offset]:
             self._store_accepted([*self._accepted, *gaps])
 
     def confirm(self) -> None:

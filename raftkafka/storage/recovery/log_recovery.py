@@ -15,7 +15,7 @@ from itertools import pairwise
 
 import attrs
 
-from raftkafka.base.disk import Disk
+from raftkafka.base.disk import Disk, write_new_file
 from raftkafka.base.errors import ApiError, CorruptRecord, DiskError
 from raftkafka.base.ids import TopicId
 from raftkafka.base.observed import ObservedEvent, observed
@@ -28,7 +28,7 @@ from raftkafka.storage.cleaner.swap import CLEANED_SUFFIX, REPLACED_SUFFIX, SWAP
 from raftkafka.storage.damage.opening import DamagedSegments
 from raftkafka.storage.damage.replay import Replay
 from raftkafka.storage.damage.state import RESTORED_FILE
-from raftkafka.storage.index import AbortedTransaction, decode_aborted
+from raftkafka.storage.index import AbortedTransaction, decode_aborted, encode_aborted
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
 from raftkafka.storage.recovery.consistency import Expectation, require_bounds, requiring_consistency
@@ -38,6 +38,8 @@ from raftkafka.storage.segment import DELETED_SUFFIX, LOG_SUFFIX, SUFFIXES, TRAN
 
 OPEN_LOG_US = 80
 """The estimated time to list a log's directory and create its objects."""
+SAVED_ABORTS_FILE = "aborts-before-recovery"
+"""The entries of all transaction indexes while a scan rebuilds those, in case the process exits before the log is open."""
 _PATCHED_SUFFIX = ".patched"
 """The suffix of a copy of a segment that release 0.6.0 had not finished."""
 
@@ -133,10 +135,13 @@ class _Opening:
     _epochs: list[tuple[int, int]] | None = attrs.field(init=False, default=None)
     _orphans: list[str] = attrs.field(init=False, factory=list)
     """The index files without a segment."""
-    _index_files: list[bytes] = attrs.field(init=False, factory=list)
-    """The transaction indexes before recovery changes them. Only they know of an abort marker that is lost."""
+    _aborts: list[AbortedTransaction] = attrs.field(init=False, factory=list)
+    """The entries of the transaction indexes before recovery changes them. Only they know of an abort marker that is lost."""
+    _has_saved_aborts: bool = attrs.field(init=False, default=False)
     _former_start_offset: int = attrs.field(init=False, default=0)
-    """If older segments are back, the offset at which the log started without them."""
+    """If older segments are back, the base offset of the first segment without them."""
+    _deleted_end_offset: int = attrs.field(init=False, default=0)
+    """The same offset, if this broker had deleted all records before it."""
     _is_restored: bool = attrs.field(init=False, default=False)
 
     def find_files(self) -> None:
@@ -153,8 +158,10 @@ class _Opening:
                 disk.delete(f"{directory}/{name}")
             if dot + suffix in SUFFIXES and stem not in stems:
                 self._orphans.append(f"{directory}/{name}")
-            if dot + suffix == TRANSACTION_INDEX_SUFFIX and stem.isdigit():
-                self._index_files.append(disk.read_file(f"{directory}/{name}"))
+            if (dot + suffix == TRANSACTION_INDEX_SUFFIX and stem.isdigit()) or name == SAVED_ABORTS_FILE:
+                entries = decode_aborted(disk.read_file(f"{directory}/{name}"))
+                self._aborts += entries
+                self._has_saved_aborts |= name == SAVED_ABORTS_FILE and bool(entries)
         self._segments = [LogSegment(disk, directory, offset) for offset in sorted(int(stem) for stem in stems if stem.isdigit())]
         self._is_restored = RESTORED_FILE in names
         self._handle_old_segments()
@@ -173,7 +180,9 @@ class _Opening:
         segments, bounds = self._segments, self.expected.bounds
         knows_files = bounds.first_file_offset != UNKNOWN_OFFSET
         if knows_files and segments and segments[0].base_offset < bounds.first_file_offset:
-            self._former_start_offset = bounds.start_offset
+            self._former_start_offset = bounds.first_file_offset
+            if bounds.first_file_offset <= self.log_start_offset:
+                self._deleted_end_offset = bounds.first_file_offset
             if len(segments) > 1 and segments[1].base_offset <= self.log_start_offset:  # Otherwise this broker had not deleted the files.
                 self.disk.replace_file(f"{self.directory}/{RESTORED_FILE}", b"")
                 self._is_restored = True
@@ -196,7 +205,7 @@ class _Opening:
         if clean and segments:
             clean = (yield from _load_clean(segments)) and (epochs is not None or _is_empty(segments))
         if not clean and segments:
-            self.before_scan()
+            self._begin_scan()
             scanned = CrashRecovery(disk, self.directory, segments, self.recovery_point, self.observe, self.config)
             scanned.has_epochs = epochs is not None
             scanned.before_loss = self.before_loss
@@ -221,7 +230,7 @@ class _Opening:
 
     def opening_damaged(self) -> Generator[int, None, PartitionLog]:
         """Opens a log with all its intact batches."""
-        self.before_scan()
+        self._begin_scan()
         self.close_files()
         found = DamagedSegments(
             self.disk,
@@ -241,7 +250,7 @@ class _Opening:
         log = self._log_of(found.segments)
         log.epochs.load(self._epochs or [])
         log.epochs.truncate_from_end(log.log_end_offset)
-        log.damage.load(start_offset=log.log_start_offset, end_offset=log.log_end_offset, former_start_offset=self._former_start_offset)
+        log.damage.load(start_offset=log.log_start_offset, end_offset=log.log_end_offset, deleted_end_offset=self._deleted_end_offset)
         if self.expected.may_be_torn:
             producer_snapshots.delete_after(self.disk, self.directory, log.recovery_point)
         yield from Replay(self.disk, log, self._known_aborts(log)).replaying()
@@ -249,16 +258,24 @@ class _Opening:
             log.truncate_fully_and_start_at(log.log_start_offset, Reason.RETENTION)
         return log
 
+    def _begin_scan(self) -> None:
+        self.before_scan()
+        if self._aborts and not self._has_saved_aborts:
+            write_new_file(self.disk, f"{self.directory}/{SAVED_ABORTS_FILE}", encode_aborted(self._aborts))
+            self._has_saved_aborts = True
+
     def _known_aborts(self, log: PartitionLog) -> list[AbortedTransaction]:
         """Returns the entries of the transaction indexes for the offsets that the log had. Later ones may be from a truncated history."""
         expected = self.expected
         end_offset = max(log.log_end_offset, expected.bounds.end_offset if expected.knows_start else 0)
         if expected.may_be_torn:
             end_offset = min(end_offset, self.recovery_point)
-        return [entry for data in self._index_files for entry in decode_aborted(data) if entry.last_offset < end_offset]
+        return [entry for entry in self._aborts if entry.last_offset < end_offset]
 
     def delete_orphans(self, log: PartitionLog) -> None:
-        """Deletes the index files that an interrupted deletion left. A missing segment keeps its transaction index."""
+        """Deletes the index files that a scan or an interrupted deletion left. A missing segment keeps its transaction index."""
+        if self._has_saved_aborts:
+            self._orphans.append(f"{self.directory}/{SAVED_ABORTS_FILE}")
         if self._orphans:
             kept = {segment.transaction_index.path for segment in log.segments if segment.transaction_index.entries}
             for path in self._orphans:

@@ -12,7 +12,7 @@ from raftkafka.simulation.disk_cases.draw import draw_case
 from raftkafka.simulation.disk_cases.ledger import Ledger, Outcome
 from raftkafka.simulation.disk_cases.operations import Disks
 from raftkafka.simulation.disk_cases.simulated_files import SimulatedFiles, SmallDisk
-from raftkafka.simulation.disk_cases.stored_logs import Batch, StoredLog, read_log, readable_batches
+from raftkafka.simulation.disk_cases.stored_logs import Abort, Batch, StoredLog, read_log, readable_batches
 from raftkafka.simulation.world import Violation
 from raftkafka.storage.record_batch import Record, build_batch
 
@@ -188,7 +188,7 @@ def test_value_may_outlive_its_tombstone_on_no_replica() -> None:
 
 def test_abort_must_hold_while_a_transaction_index_proves_it() -> None:
     ledger = ledger_with(Outcome.ABORTED)
-    indexed = StoredLog(batches=(FIRST, SECOND), aborted=frozenset({(PRODUCER_ID, 2)}))
+    indexed = StoredLog(batches=(FIRST, SECOND), aborted=frozenset({Abort(PRODUCER_ID, 1, 2)}))
     ledger.damaged(before={1: log_of(FIRST, SECOND, marker(commits=False))}, after={1: indexed})
     with pytest.raises(Violation, match="no aborted record appears"):
         ledger.require_none_aborted([FIRST, SECOND], "now")

@@ -101,7 +101,9 @@ def draw_case(seed: int) -> Case:
         layout = _layout(seed, rng)
     if situation in (_during_reassignment, _after_stray_log):
         layout = attrs.evolve(layout, node_count=max(layout.node_count, 3))
-    return attrs.evolve(situation(layout, rng), later_steps=_later_steps(rng))
+    case = attrs.evolve(situation(layout, rng), later_steps=_later_steps(rng))
+    can_repeat = situation not in (_during_reassignment, _on_full_disks) and _is_within_topic(case)
+    return _with_second_outage(case, rng) if can_repeat and rng.random() < 0.4 else case
 
 
 def _layout(seed: int, rng: random.Random) -> Case:
@@ -182,6 +184,23 @@ def _with_diverging_log(layout: Case, rng: random.Random) -> Case:
     steps = [*_history(layout, rng, damages), *_stops(layout.replicas, rng), *damages, *_starts(layout.replicas, rng), Action.RECOVER]
     steps += [Write(batch_count=rng.choice((1, 5, 30))), *_undoing([rng.choice(damages)], rng)]
     return _case(layout, _without_power_failures(steps))
+
+
+def _with_second_outage(case: Case, rng: random.Random) -> Case:
+    """New damage meets what the first recovery has left, such as accepted holes, stray logs and logs that were fetched again."""
+    damages = [damage for damage in _partition_damages(case, rng) if damage.operation not in _FROM_BACKUP]
+    stopped = sorted({*(damage.node_id for damage in damages), *_nodes_to_stop(case, damages, rng)})
+    outage = [*_stops(stopped, rng), *damages, *_starts(stopped, rng)]
+    return _case(case, [*case.steps, Action.RECOVER, Write(batch_count=rng.choice((1, 5, 12))), *_without_power_failures(outage)])
+
+
+def _is_within_topic(case: Case) -> bool:
+    """Returns whether a case harms nothing but the files of the topic."""
+    return not case.has_power_failure and all(map(_hits_topic, (step for step in case.steps if isinstance(step, Damage))))
+
+
+def _hits_topic(damage: Damage) -> bool:
+    return damage.topic == TOPIC and damage.place.is_in_partition
 
 
 def _case(layout: Case, steps: Sequence[Step]) -> Case:
@@ -293,7 +312,7 @@ def _partition_damages(layout: Case, rng: random.Random) -> list[Damage]:
     excluded = (*_FROM_BACKUP, *_FROM_PEER, Operation.OVERLAP) if layout.is_compacted else ()
     while True:
         damages = _damages(layout, rng)
-        if all(each.topic == TOPIC and each.place.is_in_partition and each.operation not in excluded for each in damages):
+        if all(_hits_topic(each) and each.operation not in excluded for each in damages):
             return damages
 
 
@@ -368,6 +387,8 @@ def _starts(node_ids: Sequence[int], rng: random.Random) -> list[Step]:
     steps: list[Step] = []
     for node_id in rng.sample(node_ids, len(node_ids)):
         steps += [*_gap(rng.choice(START_GAPS_MS) if steps else 0), Start(node_ids=(node_id,))]
+        if rng.random() < 0.15:  # The node is still opening its logs, or has just found the damage.
+            steps += [Wait(duration_ms=rng.randint(1, 6)), Stop(node_ids=(node_id,), shutdown=Shutdown.KILL), Start(node_ids=(node_id,))]
     return steps
 
 

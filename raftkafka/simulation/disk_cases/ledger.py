@@ -15,7 +15,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 
 import attrs
 
-from raftkafka.simulation.disk_cases.stored_logs import Batch, BatchId, StoredLog
+from raftkafka.simulation.disk_cases.stored_logs import Abort, Batch, BatchId, StoredLog
 from raftkafka.simulation.world import Violation
 from raftkafka.storage.record_batch import Record
 
@@ -38,8 +38,9 @@ class Transaction:
     version: int
     """The version of the transaction protocol."""
     outcome: Outcome = Outcome.OPEN
+    first_offset: int | None = None
     last_offset: int | None = None
-    """The base offset of its last acknowledged batch."""
+    """The base offsets of its first and last acknowledged batches."""
     marker: Batch | None = None
     has_lost_outcome: bool = False
     """Whether nothing on the disks proves its outcome any more. No broker can then know it."""
@@ -87,6 +88,8 @@ class Ledger:
         self.kept.add(batch_id)
         if (transaction := self._written[crc].transaction) is not None:
             transaction.last_offset = base_offset
+            if transaction.first_offset is None:
+                transaction.first_offset = base_offset
 
     # What happens to the disks
 
@@ -253,5 +256,12 @@ def offsets_of(batch_ids: Iterable[BatchId]) -> str:
 
 
 def _is_proved(transaction: Transaction, logs: Iterable[StoredLog]) -> bool:
-    marker = transaction.marker
-    return marker is not None and any(marker.id in log.ids or (marker.producer_id, marker.base_offset) in log.aborted for log in logs)
+    """An abort marker does not show that its transaction began before a gap, because an earlier one may have ended there."""
+    marker, first_offset = transaction.marker, transaction.first_offset
+    if marker is None or first_offset is None:
+        return False
+    return any(
+        (marker.id in log.ids and (marker.commits or log.first_gap(first_offset) > marker.base_offset))
+        or Abort(marker.producer_id, first_offset, marker.base_offset) in log.aborted
+        for log in logs
+    )

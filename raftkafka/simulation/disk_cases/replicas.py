@@ -35,6 +35,7 @@ class Replicas:
         self._recovery_points: dict[int, dict[str, int]] = {}
         """The end of the fsynced data by topic, for each node that is down after a power failure."""
         self._ever_stored: dict[str, set[BatchId]] = {topic: set() for topic in TOPICS}
+        self._has_given_up_records = False
         self._epochs: dict[BatchId, int] = {}
         """The leader epoch that each batch had at first. Its checksum does not show that this field is corrupt."""
         self._power_loss_offsets: dict[str, int] = {}
@@ -75,8 +76,8 @@ class Replicas:
         """Takes note of a change to the disks, given the logs by topic."""
         for node_id, offsets in self._unnoticed_aborts.items():
             fsynced_end_offset = self._recovery_points.get(node_id, {}).get(TOPIC, 0) if node_id in self._damaged else 0
-            offsets.update(offset for _, offset in before[TOPIC][node_id].aborted if offset < fsynced_end_offset)
-            offsets.difference_update(offset for _, offset in after[TOPIC][node_id].aborted)
+            offsets.update(each.marker_offset for each in before[TOPIC][node_id].aborted if each.marker_offset < fsynced_end_offset)
+            offsets.difference_update(each.marker_offset for each in after[TOPIC][node_id].aborted)
         self.after_damage = after
         for topic in TOPICS:
             self._ever_stored[topic] |= readable_ids(before[topic])
@@ -118,11 +119,13 @@ class Replicas:
 
     def note_recovery(self) -> None:
         """Forgets the batches that the cluster has given up, because new ones reuse their offsets."""
+        self._has_given_up_records = self.may_have_lost_records(TOPIC)
         self._ever_stored[TOPIC] = readable_ids(self.read(TOPIC))
 
     def may_have_lost_records(self, topic: str) -> bool:
         """Returns whether no replica has some batch any more, or a power failure may have lost it."""
         is_destroyed = not self._ever_stored[topic] <= readable_ids(self.after_damage[topic])
+        is_destroyed |= topic == TOPIC and self._has_given_up_records
         offset = self.power_loss_offset(topic)
         return is_destroyed or (offset is not None and any(base_offset >= offset for base_offset, _ in self._ever_stored[topic]))
 

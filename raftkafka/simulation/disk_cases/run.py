@@ -54,8 +54,8 @@ GLANCE_MS = 1_000
 """How long a consumer retries while the cluster has not recovered."""
 MAX_PRODUCER_STARTS = 12
 """More than the producer epochs of any case."""
-MAX_CONSENTS = 6
-"""Each topic may need one for the end of its log, one for its holes, and one for corruption that a later read finds."""
+MAX_CONSENTS = 9
+"""Each topic may need one for its end, one for its holes and one for corruption that a later read finds, and one topic needs them twice."""
 THROTTLE_BYTES_PER_SECOND = 2_000
 RETENTION_WAIT_MS = 1_500
 SPARE_BYTES = 400
@@ -119,11 +119,7 @@ class CaseRun:
 
     def check(self) -> None:
         """Checks what the recovered cluster serves at first, after the producers have continued, and after a restart."""
-        self.recover()
-        self._restart_if_damage_is_unnoticed()
-        if self._may_have_lost(TRANSACTION_STATE):
-            self.ledger.forget_open_transactions()
-        self._check_reads("after the recovery", has_open_transactions=True)
+        self._recover_and_check()
         for node_id in self.case.node_ids:
             self._runtime.limit_space(node_id, None)
         self._continue_producers()
@@ -194,7 +190,8 @@ class CaseRun:
                 for node_id, log in logs.items():
                     self._runtime.limit_space(node_id, SPARE_BYTES + sum(sizes[each] for each in sizes.keys() - log.ids))
             case Action.RECOVER:
-                self.recover()
+                self._recover_and_check()
+                self._restart_damaged_processes()
                 self._replicas.note_recovery()
             case _:
                 assert_never(action)
@@ -239,6 +236,13 @@ class CaseRun:
         self._replicas.note_change(before=before, after=after)
 
     # The recovery
+
+    def _recover_and_check(self) -> None:
+        self.recover()
+        self._restart_if_damage_is_unnoticed()
+        if self._may_have_lost(TRANSACTION_STATE):
+            self.ledger.forget_open_transactions()
+        self._check_reads("after the recovery", has_open_transactions=True)
 
     def _release_unavoidable_losses(self) -> None:
         """Accepts what a power failure loses, and what a reassignment deletes before any broker can know of the damage."""
@@ -366,7 +370,7 @@ class CaseRun:
         everything, committed = self._check_served(when, patience_ms=self._runtime.patience_ms)
         for offset, reason in (everything.stuck | committed.stuck).items():
             raise Violation(f"{when}, a consumer is stuck at offset {offset}, where it gets {reason}", invariant=RECOVERY_WORKS)
-        if self._replicas.intact(TOPIC):
+        if self._replicas.intact(TOPIC) and TOPIC not in self.consents:
             self.ledger.require_none_deleted(everything.batches, when)
         if not has_open_transactions:
             self.ledger.require_all_committed(committed.batches, self._leader_log(), when)

@@ -14,6 +14,7 @@ import struct
 from collections.abc import Collection, Iterator
 from itertools import pairwise
 from pathlib import Path
+from typing import NamedTuple
 
 import attrs
 from crc32c import crc32c
@@ -32,6 +33,12 @@ _PARTITION_METADATA = re.compile(rb"version: 0\ntopic_id: ([\w-]{22})\n?")
 
 BatchId = tuple[int, int]
 """The base offset and the checksum of a batch. The checksum identifies its records, but does not cover the offset."""
+
+
+class Abort(NamedTuple):
+    producer_id: int
+    first_offset: int
+    marker_offset: int
 
 
 @attrs.frozen(kw_only=True)
@@ -55,11 +62,11 @@ class Batch:
 
 @attrs.frozen(kw_only=True)
 class StoredLog:
-    """What is readable of one replica. `aborted` has the producer id and the marker's offset of each entry of its transaction indexes."""
+    """What is readable of one replica. `aborted` has the entries of its transaction indexes."""
 
     start_offset: int = 0
     batches: tuple[Batch, ...] = ()
-    aborted: frozenset[tuple[int, int]] = frozenset()
+    aborted: frozenset[Abort] = frozenset()
     on_disk: frozenset[BatchId] = frozenset()
     """Also has the batches that no broker serves: those in stray logs, and those that a later segment hides."""
 
@@ -82,7 +89,7 @@ class StoredLog:
     def before(self, end_offset: int) -> StoredLog:
         """Returns the log as it would be after a truncation."""
         batches = tuple(batch for batch in self.batches if batch.end_offset <= end_offset)
-        return attrs.evolve(self, batches=batches, aborted=frozenset(each for each in self.aborted if each[1] < end_offset))
+        return attrs.evolve(self, batches=batches, aborted=frozenset(each for each in self.aborted if each.marker_offset < end_offset))
 
 
 def batch_at(data: bytes, position: int, *, verifies_checksum: bool = True) -> Batch | None:
@@ -151,8 +158,8 @@ def _is_recorded(files: Files, topic: str, topic_id: bytes) -> bool:
     return any(topic_id in data or b"\n%b 0 " % topic.encode() in data for data in map(files.read, paths))
 
 
-def _aborted_transactions(index: bytes) -> Iterator[tuple[int, int]]:
+def _aborted_transactions(index: bytes) -> Iterator[Abort]:
     whole_entries = index[: len(index) - len(index) % _ABORTED_TRANSACTION.size]
     for version, producer_id, first_offset, marker_offset, _ in _ABORTED_TRANSACTION.iter_unpack(whole_entries):
         if version == 0 and 0 <= first_offset <= marker_offset:
-            yield producer_id, marker_offset
+            yield Abort(producer_id, first_offset, marker_offset)

@@ -166,6 +166,10 @@ class SimClient:
     async def retry_pause(self) -> None:
         await self.heap.sleep(RETRY_MS // 2 + self.rng.randrange(RETRY_MS))
 
+    async def random_pause(self, mean_ms: int) -> None:
+        """Sleeps for a random time between 1 ms and twice `mean_ms`."""
+        await self.heap.sleep(1 + self.rng.randrange(2 * mean_ms))
+
     def side_to(self, address: Address) -> Side | None:
         """Returns this client's end of its connection to a broker, or None if it is not connected."""
         connection = self._connections.get(address)

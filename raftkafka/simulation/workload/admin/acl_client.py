@@ -44,7 +44,7 @@ class AclClient:
     async def run(self) -> None:
         rng = self._admin.rng
         while self.running:
-            await self._admin.heap.sleep(1 + rng.randrange(2 * self._interval_ms))
+            await self._admin.random_pause(self._interval_ms)
             if self.running:
                 await self._run_round(rng.choice(self._topic_partitions))
         self.finished = True

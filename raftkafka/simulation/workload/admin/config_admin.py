@@ -107,7 +107,7 @@ class ConfigAdmin:
             if "cleanup.policy" in changes:  # The checkers of a table expect every key, but the brokers may have a short retention.
                 changes["retention.ms"] = "-1"
             await self._alter(resource, changes)
-            await heap.sleep(1 + rng.randrange(2 * self._settings.config_interval_ms))
+            await self._client.random_pause(self._settings.config_interval_ms)
         while True:  # A request without a response may take effect at any later time.
             for topic in self._topics:
                 image = newest_image(self._world)

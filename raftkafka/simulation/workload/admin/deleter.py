@@ -46,7 +46,7 @@ class Deleter:
     async def run(self) -> None:
         rng = self._client.rng
         while self.running:
-            await self._client.heap.sleep(1 + rng.randrange(2 * self._interval_ms))
+            await self._client.random_pause(self._interval_ms)
             if self.running:
                 await self._delete_some(rng.choice(self._topic_partitions))
         self.finished = True

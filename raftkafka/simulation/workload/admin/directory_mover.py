@@ -29,7 +29,7 @@ class DirectoryMover:
 
     async def run(self) -> None:
         while self.running:
-            await self._client.heap.sleep(1 + self._client.rng.randrange(2 * self._interval_ms))
+            await self._client.random_pause(self._interval_ms)
             if self.running:
                 try:
                     await self._move_one()

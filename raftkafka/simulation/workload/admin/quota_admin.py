@@ -51,7 +51,7 @@ class QuotaAdmin:
     async def run(self) -> None:
         rng = self._client.rng
         while self.running:
-            await self._client.heap.sleep(1 + rng.randrange(2 * self._interval_ms))
+            await self._client.random_pause(self._interval_ms)
             if not self.running:
                 break
             await rng.choice((self.set_quota, self.set_quota, self.remove_quota, self.change_broker_config))()

@@ -98,7 +98,7 @@ class Reassigner:
     async def run(self) -> None:
         rng = self._client.rng
         while self.running:
-            await self._client.heap.sleep(1 + rng.randrange(2 * self._interval_ms))
+            await self._client.random_pause(self._interval_ms)
             if not self.running:
                 break
             await rng.choice((self.reassign, self.reassign, self.reassign, self.reassign, self.cancel, self.elect, self.throttle))()

@@ -59,7 +59,7 @@ class Scaler:
     async def run(self) -> None:
         rng, world = self._client.rng, self._world
         while self.running:
-            await self._client.heap.sleep(1 + rng.randrange(2 * self._interval_ms))
+            await self._client.random_pause(self._interval_ms)
             if not self.running:
                 break
             spares = [name for name in world.machines if name not in world.members]

@@ -77,7 +77,7 @@ class Admin:
     async def run(self) -> None:
         rng = self._client.rng
         while self.running:
-            await self._client.heap.sleep(1 + rng.randrange(2 * self._interval_ms))
+            await self._client.random_pause(self._interval_ms)
             if not self.running:
                 break
             topic = rng.choice(SCRATCH_TOPICS)

@@ -54,7 +54,7 @@ class TableReader:
 
     async def run(self) -> None:
         while self.running:
-            await self._client.heap.sleep(1 + self._client.rng.randrange(2 * self._pause_ms))
+            await self._client.random_pause(self._pause_ms)
             await self.read(self._client.rng.choice(self._topic_partitions))
 
     async def read_all(self) -> None:

@@ -79,7 +79,7 @@ class TableWriter:
             if self._broken:
                 await self._get_id()
             await self._write_batch()
-            await heap.sleep(1 + rng.randrange(2 * self._settings.table_interval_ms))
+            await self._client.random_pause(self._settings.table_interval_ms)
         for queue in self._queues.values():
             queue.close()
         self.finished = True

@@ -64,7 +64,7 @@ class Consumer:
                 self._crash()
             elif roll < settings.crash_share + settings.move_share:
                 self._move()
-            await self._client.heap.sleep(1 + rng.randrange(2 * settings.poll_pause_ms))
+            await self._client.random_pause(settings.poll_pause_ms)
         self._fetcher.assign(())
 
     def _move(self) -> None:

@@ -53,7 +53,7 @@ class ListOffsetsClient:
     async def run(self) -> None:
         rng, heap = self._client.rng, self._client.heap
         while self.running:
-            await heap.sleep(1 + rng.randrange(2 * self._interval_ms))
+            await self._client.random_pause(self._interval_ms)
             version = rng.choice(VERSIONS)
             now_ms = EPOCH_MS + heap.now_us // US_PER_MS
             by_time = (0, 1 << 62, now_ms, now_ms - rng.randrange(10_000), now_ms - rng.randrange(1 << 30))

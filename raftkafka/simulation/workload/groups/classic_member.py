@@ -202,7 +202,7 @@ class GroupMember:
             await self._reader.poll(POLL_TIMEOUT_MS)
             if self._reader.has_uncommitted and not self._rejoin and rng.random() < 0.5:
                 await self._commit()
-            await self._client.heap.sleep(1 + rng.randrange(2 * settings.poll_pause_ms))
+            await self._client.random_pause(settings.poll_pause_ms)
             roll = rng.random() if self.may_crash_or_leave else 1.0
             if roll < settings.crash_share:
                 self._reader.crash()

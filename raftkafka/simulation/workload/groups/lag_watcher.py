@@ -28,4 +28,4 @@ class LagWatcher:
     async def run(self) -> None:
         while self.running:
             await self._offsets.fetch(self._topic_partitions, process=self._process)
-            await self._client.heap.sleep(1 + self._client.rng.randrange(2 * PAUSE_MS))
+            await self._client.random_pause(PAUSE_MS)

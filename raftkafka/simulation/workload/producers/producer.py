@@ -102,7 +102,7 @@ class Producer:
                 process = self._recording.next_process()
             if not await self._write_batch(process):
                 process = self._recording.next_process()
-            await heap.sleep(1 + rng.randrange(2 * self._interval_ms))
+            await self._client.random_pause(self._interval_ms)
             if self._settings.burst_interval_ms:
                 await self._wait_for_burst(self._settings.burst_interval_ms)
         self._unfinished -= 1

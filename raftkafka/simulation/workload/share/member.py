@@ -114,7 +114,7 @@ class ShareMember:
                 await self._client.retry_pause()
                 continue
             await self._fetch_all()
-            await self._client.heap.sleep(1 + self._client.rng.randrange(2 * self._settings.poll_pause_ms))
+            await self._client.random_pause(self._settings.poll_pause_ms)
             roll = self._client.rng.random()
             if roll < self._settings.crash_share:
                 self._recording.note(self._client.name, f"share member {self._member_id} crashes")

@@ -95,7 +95,7 @@ class LedgerClients:
             found, positions[topic_partition] = await reader.read(topic_partition, positions[topic_partition])
             for offset, value in found:
                 self._seen[topic_partition, offset] = value
-            await client.heap.sleep(1 + client.rng.randrange(2 * READ_PAUSE_MS))
+            await client.random_pause(READ_PAUSE_MS)
 
     async def read_back(self) -> None:
         """Waits for open transactions to end, reads all partitions, and checks the result. Call it after the producers have stopped. Raises

@@ -105,7 +105,7 @@ class LedgerWriter:
                 await producer.init()
             if producer.needs_new_epoch:
                 await producer.init()
-            await heap.sleep(1 + rng.randrange(2 * self.settings.transaction_interval_ms))
+            await client.random_pause(self.settings.transaction_interval_ms)
         self._processes -= 1
 
     async def _end(self, producer: TransactionalClient, written: LedgerTransaction, *, commits: bool) -> None:

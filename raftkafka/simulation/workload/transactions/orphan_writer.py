@@ -58,7 +58,7 @@ class OrphanWriter:
             with contextlib.suppress(TransactionFailed):
                 await producer.send(topic_partition, written.values[topic_partition])
             self.recording.note(client.name, f"{written}: left hanging")
-            await client.heap.sleep(1 + client.rng.randrange(2 * self.settings.hanging_transaction_interval_ms))
+            await client.random_pause(self.settings.hanging_transaction_interval_ms)
             await _abort(producer, topic_partition)
             self.recording.note(client.name, f"{written}: aborted by the operator")
         self.finished = True

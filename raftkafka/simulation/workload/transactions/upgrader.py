@@ -30,7 +30,7 @@ class Upgrader:
     async def run(self) -> None:
         rng = self._client.rng
         while self.running:
-            await self._client.heap.sleep(1 + rng.randrange(2 * self._interval_ms))
+            await self._client.random_pause(self._interval_ms)
             if self.running:
                 await self._set(rng.choice(LEVELS))
         while not await self._set(NEWEST):

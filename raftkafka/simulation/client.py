@@ -9,8 +9,9 @@ request, unless `RequestLost.sent` is false.
 
 from __future__ import annotations
 
+import contextlib
 import random
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import attrs
@@ -162,6 +163,15 @@ class SimClient:
     async def call_any_broker(self, api_key: int, message: object) -> Any:
         """Sends a request to a random bootstrap broker and returns the response."""
         return await self.request(self.rng.choice(self.bootstrap), api_key, message)
+
+    async def call_with_retries(self, api_key: int, message: object, *, until: Callable[[Any], bool] = lambda response: True) -> Any:
+        """Sends a request to random bootstrap brokers until a response arrives that satisfies `until`, and returns that response."""
+        while True:
+            with contextlib.suppress(RequestLost):
+                response = await self.call_any_broker(api_key, message)
+                if until(response):
+                    return response
+            await self.retry_pause()
 
     async def retry_pause(self) -> None:
         await self.heap.sleep(RETRY_MS // 2 + self.rng.randrange(RETRY_MS))

@@ -229,25 +229,21 @@ class Reassigner:
     async def check(self) -> None:
         """Reports each partition whose replicas match none of its possible targets."""
         topics = dict.fromkeys(topic for topic, _ in self._accepted)
-        request = MetadataRequest(topics=[MetadataRequestTopic(name=topic) for topic in topics], allow_auto_topic_creation=False)
-        while topics:
-            try:
-                response = await self._client.call_any_broker(ApiKey.METADATA, request)
-            except RequestLost:
-                await self._client.retry_pause()
-                continue
-            found = {
-                (topic.name, each.partition_index): frozenset(each.replica_nodes) for topic in response.topics for each in topic.partitions
-            }
-            for topic_partition, accepted in self._accepted.items():
-                of_others = self._world.partition_moves.targets_since(TopicPartition(*topic_partition), self._sent_us[topic_partition])
-                possible = [accepted, *self._late.get(topic_partition, {}), *of_others]
-                if found.get(topic_partition) not in possible:
-                    wanted = " or ".join(str(sorted(each)) for each in possible)
-                    self._recording.problem(
-                        f"{partition_name(topic_partition)} is on {sorted(found.get(topic_partition, ()))}, but was reassigned to {wanted}"
-                    )
+        if not topics:
             return
+        request = MetadataRequest(topics=[MetadataRequestTopic(name=topic) for topic in topics], allow_auto_topic_creation=False)
+        response = await self._client.call_with_retries(ApiKey.METADATA, request)
+        found = {
+            (topic.name, each.partition_index): frozenset(each.replica_nodes) for topic in response.topics for each in topic.partitions
+        }
+        for topic_partition, accepted in self._accepted.items():
+            of_others = self._world.partition_moves.targets_since(TopicPartition(*topic_partition), self._sent_us[topic_partition])
+            possible = [accepted, *self._late.get(topic_partition, {}), *of_others]
+            if found.get(topic_partition) not in possible:
+                wanted = " or ".join(str(sorted(each)) for each in possible)
+                self._recording.problem(
+                    f"{partition_name(topic_partition)} is on {sorted(found.get(topic_partition, ()))}, but was reassigned to {wanted}"
+                )
 
 
 def throttle_resources(node_id: int, rate: str | None, topics: Sequence[str]) -> list[AlterConfigsResource]:

@@ -12,7 +12,7 @@ partition that has grown to all brokers loses a replica.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Any
 
 import attrs
@@ -91,7 +91,7 @@ class ReplicaMover:
 
     async def _read_placement(self) -> Placement:
         request = MetadataRequest(topics=None, allow_auto_topic_creation=False)
-        response = await self.call(ApiKey.METADATA, request)
+        response = await self._client.call_with_retries(ApiKey.METADATA, request)
         brokers = [PlacedBroker(node_id=NodeId(broker.node_id), rack=broker.rack) for broker in response.brokers]
         partitions = [
             PlacedPartition(
@@ -206,7 +206,9 @@ class ReplicaMover:
     async def _reassignments(self) -> dict[str, OngoingPartitionReassignment]:
         """Returns the reassignments in progress, by partition name."""
         request = ListPartitionReassignmentsRequest(timeout_ms=TIMEOUT_MS, topics=None)
-        response = await self.call(ApiKey.LIST_PARTITION_REASSIGNMENTS, request, done=lambda response: not response.error_code)
+        response = await self._client.call_with_retries(
+            ApiKey.LIST_PARTITION_REASSIGNMENTS, request, until=lambda response: not response.error_code
+        )
         return {f"{topic.name}-{each.partition_index}": each for topic in response.topics for each in topic.partitions}
 
     async def _throttle(self, nodes: Sequence[NodeId], topics: Sequence[str], rate: str | None) -> None:
@@ -225,17 +227,6 @@ class ReplicaMover:
                 if not codes:
                     await self._client.retry_pause()
             self._note(phrase("events.throttle" if rate else "events.lift-throttle", broker=node_id, rate=rate, errors=codes))
-
-    async def call(self, api_key: int, request: object, *, done: Callable[[Any], bool] = lambda response: True) -> Any:
-        """Sends the request to any broker until a response satisfies `done`, and returns that response."""
-        while True:
-            try:
-                response = await self._client.call_any_broker(api_key, request)
-                if done(response):
-                    return response
-            except RequestLost:
-                pass
-            await self._client.retry_pause()
 
     def _note(self, text: str) -> None:
         self._recording.note(self._client.name, text)

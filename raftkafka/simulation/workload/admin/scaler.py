@@ -141,7 +141,7 @@ class Scaler:
         self._begin(f"scale in: {name} is unregistered")
         decided = (ErrorCode.NONE, ErrorCode.BROKER_ID_NOT_REGISTERED)
         request = UnregisterBrokerRequest(broker_id=node_id)
-        await self._mover.call(ApiKey.UNREGISTER_BROKER, request, done=lambda response: response.error_code in decided)
+        await self._client.call_with_retries(ApiKey.UNREGISTER_BROKER, request, until=lambda response: response.error_code in decided)
         await self._mover.drain(node_id)
         self.retired[node_id] = None
         self._recording.note(self._client.name, f"{name} is decommissioned")
@@ -182,7 +182,7 @@ class Scaler:
         def is_known(response: Any) -> bool:
             return not response.error_code and bool(response.topics) and not response.topics[0].partitions[0].error_code
 
-        response = await self._mover.call(ApiKey.DESCRIBE_QUORUM, DescribeQuorumRequest(topics=[topic]), done=is_known)
+        response = await self._client.call_with_retries(ApiKey.DESCRIBE_QUORUM, DescribeQuorumRequest(topics=[topic]), until=is_known)
         found: PartitionData = response.topics[0].partitions[0]
         return found
 

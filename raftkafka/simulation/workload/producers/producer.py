@@ -15,11 +15,10 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from jepsen_like.history import OpType
-from raftkafka.base.errors import ErrorCode
 from raftkafka.base.texts import phrase
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest
-from raftkafka.simulation.client import RequestLost, SimClient
+from raftkafka.simulation.client import SimClient
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition, partition_name
 from raftkafka.simulation.workload.producers.batch import Batch, Delivery, build_payload
@@ -199,17 +198,9 @@ class Producer:
 
     async def _get_id(self) -> None:
         request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=60_000)
-        while self._renewing:
-            try:
-                response = await self._client.call_any_broker(ApiKey.INIT_PRODUCER_ID, request)
-            except RequestLost:
-                await self._client.retry_pause()
-                continue
-            if response.error_code == ErrorCode.NONE:
-                self._identity.producer_id, self._identity.producer_epoch = response.producer_id, response.producer_epoch
-                self._renewing = False
-            else:
-                await self._client.retry_pause()
+        response = await self._client.call_with_retries(ApiKey.INIT_PRODUCER_ID, request, until=lambda response: not response.error_code)
+        self._identity.producer_id, self._identity.producer_epoch = response.producer_id, response.producer_epoch
+        self._renewing = False
         self._hold(False)
 
     def _hold(self, held: bool) -> None:

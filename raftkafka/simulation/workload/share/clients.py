@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from raftkafka.base.errors import ErrorCode
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.incremental_alter_configs import (
@@ -12,7 +11,6 @@ from raftkafka.protocol.messages.incremental_alter_configs import (
     AlterConfigsResource,
     IncrementalAlterConfigsRequest,
 )
-from raftkafka.simulation.client import RequestLost
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import WorkloadSettings
@@ -43,17 +41,10 @@ class ShareClients:
         client = self._world.add_client()
         setting = AlterableConfig(name="share.auto.offset.reset", config_operation=SET, value="earliest")
         resource = AlterConfigsResource(resource_type=ResourceType.GROUP, resource_name=GROUP, configs=[setting])
-        while True:
-            try:
-                response = await client.call_any_broker(
-                    ApiKey.INCREMENTAL_ALTER_CONFIGS, IncrementalAlterConfigsRequest(resources=[resource])
-                )
-            except RequestLost:
-                pass
-            else:
-                if response.responses[0].error_code == ErrorCode.NONE:
-                    return
-            await client.retry_pause()
+        request = IncrementalAlterConfigsRequest(resources=[resource])
+        await client.call_with_retries(
+            ApiKey.INCREMENTAL_ALTER_CONFIGS, request, until=lambda response: not response.responses[0].error_code
+        )
 
     def start(self) -> None:
         """Starts the members."""

@@ -219,10 +219,10 @@ class Clients:
             self.upgrader = Upgrader(client=client, recording=self.recording, interval_ms=self.settings.upgrade_interval_ms)
             heap.spawn(self.upgrader.run())
         if self.settings.guest_interval_ms:
-            client, admin = self._world.add_client(GUEST), self._world.add_client()
+            guest, admin = self._world.add_client(GUEST), self._world.add_client()
             interval_ms = self.settings.guest_interval_ms
             self.acl_client = AclClient(
-                client=client, admin=admin, recording=self.recording, topic_partitions=self.topic_partitions, interval_ms=interval_ms
+                guest=guest, admin=admin, recording=self.recording, topic_partitions=self.topic_partitions, interval_ms=interval_ms
             )
             heap.spawn(self.acl_client.run())
         if self.settings.scale_interval_ms:

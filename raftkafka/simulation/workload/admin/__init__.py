@@ -1,1 +1,1 @@
-"""Simulated admin clients. Each module exercises one feature. Start with `deleter`, which is a short example."""
+"""Simulated admin clients. Each exercises one feature. Start with `periodic`, their common loop, and `deleter`, a short example."""

@@ -15,6 +15,7 @@ from raftkafka.protocol.fetch_codec import FetchPartition, FetchRequestData, Fet
 from raftkafka.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from raftkafka.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
 from raftkafka.simulation.client import GUEST, RequestLost, SimClient
+from raftkafka.simulation.workload.admin.periodic import PeriodicClient
 from raftkafka.simulation.workload.metadata_cache import Leader, MetadataCache, TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording, error_name
 
@@ -22,34 +23,23 @@ MAX_BYTES = 10_000
 MAX_WAIT_MS = 200
 
 
-class AclClient:
+class AclClient(PeriodicClient):
     """Creates the ACL, fetches, deletes the ACL and fetches again, until `running` is false. `admin` changes the ACL, and also fetches
     the metadata.
     """
 
     def __init__(
-        self, *, client: SimClient, admin: SimClient, recording: Recording, topic_partitions: Sequence[TopicAndPartition], interval_ms: int
+        self, *, guest: SimClient, admin: SimClient, recording: Recording, topic_partitions: Sequence[TopicAndPartition], interval_ms: int
     ) -> None:
-        self.running = True
-        self.finished = False
-        self._client = client
-        self._admin = admin
-        self._recording = recording
+        super().__init__(client=admin, recording=recording, interval_ms=interval_ms)
+        self._guest = guest
         self._topic_partitions = topic_partitions
-        self._interval_ms = interval_ms
         self._possibly_allowed: set[str] = set()
         """Topics for which a CreateAcls request got no response. Such a request may take effect at any later time."""
         self._metadata = MetadataCache(admin, dict.fromkeys(topic for topic, _ in topic_partitions))
 
-    async def run(self) -> None:
-        rng = self._admin.rng
-        while self.running:
-            await self._admin.random_pause(self._interval_ms)
-            if self.running:
-                await self._run_round(rng.choice(self._topic_partitions))
-        self.finished = True
-
-    async def _run_round(self, topic_partition: TopicAndPartition) -> None:
+    async def _run_operation(self) -> None:
+        topic_partition = self._client.rng.choice(self._topic_partitions)
         leader = await self._metadata.find_leader(topic_partition)
         if leader is None or not await self._allow(topic_partition[0]):
             return
@@ -77,7 +67,7 @@ class AclClient:
             partitions=wanted, max_wait_ms=MAX_WAIT_MS, min_bytes=1, max_bytes=MAX_BYTES, session_id=session_id, session_epoch=session_epoch
         )
         try:
-            response: FetchResponseData = await self._client.call(leader.address, ApiKey.FETCH, request)
+            response: FetchResponseData = await self._guest.call(leader.address, ApiKey.FETCH, request)
         except RequestLost:
             self._metadata.invalidate(topic_partition)
             return None
@@ -110,12 +100,12 @@ class AclClient:
     async def _request(self, text: str, api_key: int, request: object) -> bool:
         """Sends an ACL change, and returns whether it definitely succeeded."""
         try:
-            response = await self._admin.call_any_broker(api_key, request)
+            response = await self._client.call_any_broker(api_key, request)
         except RequestLost:
             if isinstance(request, CreateAclsRequest):
                 self._possibly_allowed.update(creation.resource_name for creation in request.creations)
             return False
         results = response.results if api_key == ApiKey.CREATE_ACLS else response.filter_results
         code = results[0].error_code
-        self._recording.note(self._admin.name, f"{text}: {error_name(code)}")
+        self._recording.note(self._client.name, f"{text}: {error_name(code)}")
         return bool(code == ErrorCode.NONE)

@@ -17,6 +17,7 @@ from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.delete_records import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from raftkafka.simulation.client import RequestLost, SimClient
+from raftkafka.simulation.workload.admin.periodic import PeriodicClient
 from raftkafka.simulation.workload.consumers.fetcher import EARLIEST, LATEST
 from raftkafka.simulation.workload.metadata_cache import Leader, MetadataCache, TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording, error_name
@@ -27,31 +28,21 @@ UNKNOWN_OUTCOME_ERRORS = frozenset({ErrorCode.REQUEST_TIMED_OUT, ErrorCode.NOT_L
 EXPECTED_ERRORS = frozenset({ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_LEADER_EPOCH})
 
 
-class Deleter:
+class Deleter(PeriodicClient):
     """Sends DeleteRecords requests, one at a time, until `running` is false."""
 
     def __init__(
         self, *, client: SimClient, recording: Recording, topic_partitions: Sequence[TopicAndPartition], interval_ms: int, timeout_ms: int
     ) -> None:
-        self.running = True
-        self.finished = False
-        self._client = client
-        self._recording = recording
+        super().__init__(client=client, recording=recording, interval_ms=interval_ms)
         self._topic_partitions = topic_partitions
-        self._interval_ms = interval_ms
         self._timeout_ms = timeout_ms
         self._metadata = MetadataCache(client, dict.fromkeys(topic for topic, _ in topic_partitions))
         self._process = recording.next_process()
 
-    async def run(self) -> None:
+    async def _run_operation(self) -> None:
         rng = self._client.rng
-        while self.running:
-            await self._client.random_pause(self._interval_ms)
-            if self.running:
-                await self._delete_some(rng.choice(self._topic_partitions))
-        self.finished = True
-
-    async def _delete_some(self, topic_partition: TopicAndPartition) -> None:
+        topic_partition = rng.choice(self._topic_partitions)
         leader = await self._metadata.find_leader(topic_partition)
         if leader is None:
             return
@@ -59,7 +50,6 @@ class Deleter:
         end_offset = await self._bound(topic_partition, leader, LATEST)
         if start_offset is None or end_offset is None or end_offset <= start_offset:
             return
-        rng = self._client.rng
         reach = end_offset - start_offset
         offset = start_offset + rng.choice((1, 1 + reach // 4, 1 + reach // 2, reach))
         await self._delete(topic_partition, leader, min(offset, end_offset))

@@ -10,32 +10,21 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.alter_replica_log_dirs import AlterReplicaLogDir, AlterReplicaLogDirsRequest, AlterReplicaLogDirTopic
 from raftkafka.protocol.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse
-from raftkafka.simulation.client import RequestLost, SimClient
-from raftkafka.simulation.workload.recording import Recording
+from raftkafka.simulation.client import RequestLost
+from raftkafka.simulation.workload.admin.periodic import PeriodicClient
 
 EXPECTED_ERRORS = frozenset({ErrorCode.KAFKA_STORAGE_ERROR, ErrorCode.REPLICA_NOT_AVAILABLE})
 """These errors occur if the directory fails or the replica is removed between the two requests."""
 
 
-class DirectoryMover:
+class DirectoryMover(PeriodicClient):
     """Requests moves, one at a time, until `running` is false."""
 
-    def __init__(self, *, client: SimClient, recording: Recording, interval_ms: int) -> None:
-        self.running = True
-        self.finished = False
-        self._client = client
-        self._recording = recording
-        self._interval_ms = interval_ms
-
-    async def run(self) -> None:
-        while self.running:
-            await self._client.random_pause(self._interval_ms)
-            if self.running:
-                try:
-                    await self._move_one()
-                except RequestLost as error:
-                    self._recording.note(self._client.name, f"log directory move failed: {error}")
-        self.finished = True
+    async def _run_operation(self) -> None:
+        try:
+            await self._move_one()
+        except RequestLost as error:
+            self._recording.note(self._client.name, f"log directory move failed: {error}")
 
     async def _move_one(self) -> None:
         rng = self._client.rng

@@ -20,8 +20,9 @@ from raftkafka.protocol.messages.incremental_alter_configs import (
     AlterConfigsResource,
     IncrementalAlterConfigsRequest,
 )
-from raftkafka.simulation.client import RequestLost, SimClient
-from raftkafka.simulation.workload.recording import Recording, error_name
+from raftkafka.simulation.client import RequestLost
+from raftkafka.simulation.workload.admin.periodic import PeriodicClient
+from raftkafka.simulation.workload.recording import error_name
 
 ENTITIES = (CLIENT_ID, USER)
 """A client id quota applies to each client separately. A user quota is shared by all clients, because they do not authenticate."""
@@ -38,25 +39,14 @@ Quota = tuple[str, str]
 """An (entity type, quota key) pair."""
 
 
-class QuotaAdmin:
+class QuotaAdmin(PeriodicClient):
     """Makes random changes, one at a time, until `running` is false, and then removes all quotas."""
 
-    def __init__(self, *, client: SimClient, recording: Recording, interval_ms: int) -> None:
-        self.running = True
-        self.finished = False
-        self._client = client
-        self._recording = recording
-        self._interval_ms = interval_ms
+    async def _run_operation(self) -> None:
+        await self._client.rng.choice((self.set_quota, self.set_quota, self.remove_quota, self.change_broker_config))()
 
-    async def run(self) -> None:
-        rng = self._client.rng
-        while self.running:
-            await self._client.random_pause(self._interval_ms)
-            if not self.running:
-                break
-            await rng.choice((self.set_quota, self.set_quota, self.remove_quota, self.change_broker_config))()
+    async def _clean_up(self) -> None:
         await self.remove_all_quotas()
-        self.finished = True
 
     # Operations
 

@@ -38,6 +38,7 @@ from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataReques
 from raftkafka.replication.throttle import FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS
 from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.cluster_queries import node_id_of
+from raftkafka.simulation.workload.admin.periodic import PeriodicClient
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording, error_name
 from raftkafka.simulation.world import World
@@ -62,7 +63,7 @@ EXPECTED_ERRORS = frozenset(
 Replicas = frozenset[int]
 
 
-class Reassigner:
+class Reassigner(PeriodicClient):
     """Runs random operations, one at a time, until `running` is false, and then removes all throttles."""
 
     def __init__(
@@ -76,15 +77,11 @@ class Reassigner:
         min_replicas: int,
         interval_ms: int,
     ) -> None:
-        self.running = True
-        self.finished = False
+        super().__init__(client=client, recording=recording, interval_ms=interval_ms)
         self._world = world
-        self._client = client
-        self._recording = recording
         self._topic_partitions = topic_partitions
         self._group_partitions = [(GROUPS_TOPIC, partition) for partition in range(group_partitions)]
         self._min_replicas = min_replicas
-        self._interval_ms = interval_ms
         self._accepted: dict[TopicAndPartition, Replicas] = {}
         """The last accepted target of each partition, unless it has since been cancelled."""
         self._sent_us: dict[TopicAndPartition, int] = {}
@@ -95,17 +92,14 @@ class Reassigner:
         self._moved_us: dict[TopicAndPartition, int] = {}
         """The time at which the controller last moved a replica of each partition on its own."""
 
-    async def run(self) -> None:
+    async def _run_operation(self) -> None:
         rng = self._client.rng
-        while self.running:
-            await self._client.random_pause(self._interval_ms)
-            if not self.running:
-                break
-            await rng.choice((self.reassign, self.reassign, self.reassign, self.reassign, self.cancel, self.elect, self.throttle))()
+        await rng.choice((self.reassign, self.reassign, self.reassign, self.reassign, self.cancel, self.elect, self.throttle))()
+
+    async def _clean_up(self) -> None:
         for name in self._world.members:
             while name in self._world.members and not await self._set_rate(node_id_of(name), None):
                 await self._client.retry_pause()
-        self.finished = True
 
     # Operations
 

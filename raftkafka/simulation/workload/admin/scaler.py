@@ -21,6 +21,7 @@ from raftkafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest
 from raftkafka.protocol.messages.unregister_broker import UnregisterBrokerRequest
 from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.cluster_queries import can_lose_disk, can_lose_records
+from raftkafka.simulation.workload.admin.periodic import PeriodicClient
 from raftkafka.simulation.workload.admin.replica_mover import ReplicaMover
 from raftkafka.simulation.workload.recording import Recording, error_name
 from raftkafka.simulation.world import CONTROLLER_LISTENER, CONTROLLER_PORT, World
@@ -35,42 +36,33 @@ VOTER_SHARE = 0.8
 """The fraction of added hosts that become voters."""
 
 
-class Scaler:
+class Scaler(PeriodicClient):
     """Adds and removes hosts until `running` is false. `finished` becomes true when the last change is complete."""
 
     def __init__(
         self, *, world: World, client: SimClient, recording: Recording, interval_ms: int, min_members: int, death_share: float
     ) -> None:
         """`death_share` is the fraction of removals in which the host fails permanently before it is drained."""
-        self.running = True
-        self.finished = False
+        super().__init__(client=client, recording=recording, interval_ms=interval_ms)
         self.current_step = "nothing"
         """A description of the current step, for liveness reports."""
         self.retired: dict[NodeId, None] = {}
         """The ids of the brokers that were removed and have not been added again."""
         self._world = world
-        self._client = client
-        self._recording = recording
-        self._interval_ms = interval_ms
         self._min_members = min_members
         self._death_share = death_share
         self._mover = ReplicaMover(client, recording, world.partition_moves)
 
-    async def run(self) -> None:
+    async def _run_operation(self) -> None:
         rng, world = self._client.rng, self._world
-        while self.running:
-            await self._client.random_pause(self._interval_ms)
-            if not self.running:
-                break
-            spares = [name for name in world.machines if name not in world.members]
-            can_shrink = len(world.members) > self._min_members
-            if spares and (not can_shrink or rng.random() < 0.5):
-                await self._scale_out(rng.choice(spares))
-            elif can_shrink:
-                await self._scale_in(rng.choice(world.members))
-            self.current_step = "nothing"
-            world.draining = None
-        self.finished = True
+        spares = [name for name in world.machines if name not in world.members]
+        can_shrink = len(world.members) > self._min_members
+        if spares and (not can_shrink or rng.random() < 0.5):
+            await self._scale_out(rng.choice(spares))
+        elif can_shrink:
+            await self._scale_in(rng.choice(world.members))
+        self.current_step = "nothing"
+        world.draining = None
 
     # Scale out
 

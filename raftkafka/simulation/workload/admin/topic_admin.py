@@ -28,6 +28,7 @@ from raftkafka.protocol.messages.incremental_alter_configs import (
 )
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from raftkafka.simulation.client import RequestLost, SimClient
+from raftkafka.simulation.workload.admin.periodic import PeriodicClient
 from raftkafka.simulation.workload.recording import Recording, error_name
 
 TOPIC_RESOURCE, SET = 2, 0
@@ -58,15 +59,11 @@ Change = Callable[[TopicState], TopicState | None]
 """Returns the state of a topic after an operation, or None if the controller rejects the operation in the given state."""
 
 
-class Admin:
+class Admin(PeriodicClient):
     """Runs random admin operations, one at a time, until `running` is false."""
 
     def __init__(self, *, client: SimClient, recording: Recording, interval_ms: int, replication_factor: int) -> None:
-        self.running = True
-        self.finished = False
-        self._client = client
-        self._recording = recording
-        self._interval_ms = interval_ms
+        super().__init__(client=client, recording=recording, interval_ms=interval_ms)
         self._replication_factor = replication_factor
         self._process = recording.next_process()
         self._next_retention_ms = FIRST_RETENTION_MS
@@ -74,25 +71,20 @@ class Admin:
         """The states that each topic may be in, as far as this client knows."""
         self._late: dict[str, list[Change]] = {topic: [] for topic in SCRATCH_TOPICS}
 
-    async def run(self) -> None:
+    async def _run_operation(self) -> None:
         rng = self._client.rng
-        while self.running:
-            await self._client.random_pause(self._interval_ms)
-            if not self.running:
-                break
-            topic = rng.choice(SCRATCH_TOPICS)
-            await rng.choice(
-                (
-                    self.create_topic,
-                    self.create_topic,
-                    self.delete_topic,
-                    self.add_partitions,
-                    self.alter_config,
-                    self.describe_config,
-                    self.delete_group,
-                )
-            )(topic)
-        self.finished = True
+        topic = rng.choice(SCRATCH_TOPICS)
+        await rng.choice(
+            (
+                self.create_topic,
+                self.create_topic,
+                self.delete_topic,
+                self.add_partitions,
+                self.alter_config,
+                self.describe_config,
+                self.delete_group,
+            )
+        )(topic)
 
     # Operations
 

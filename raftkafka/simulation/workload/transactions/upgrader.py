@@ -8,8 +8,9 @@ from __future__ import annotations
 from raftkafka.base.errors import ErrorCode
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
-from raftkafka.simulation.client import RequestLost, SimClient
-from raftkafka.simulation.workload.recording import Recording, error_name
+from raftkafka.simulation.client import RequestLost
+from raftkafka.simulation.workload.admin.periodic import PeriodicClient
+from raftkafka.simulation.workload.recording import error_name
 
 FEATURE = "transaction.version"
 NEWEST = 2
@@ -17,25 +18,15 @@ LEVELS = (0, 1, NEWEST)
 UPGRADE, SAFE_DOWNGRADE = 1, 2
 
 
-class Upgrader:
+class Upgrader(PeriodicClient):
     """Sets random feature levels until `running` is false, and then sets the newest level."""
 
-    def __init__(self, *, client: SimClient, recording: Recording, interval_ms: int) -> None:
-        self.running = True
-        self.finished = False
-        self._client = client
-        self._recording = recording
-        self._interval_ms = interval_ms
+    async def _run_operation(self) -> None:
+        await self._set(self._client.rng.choice(LEVELS))
 
-    async def run(self) -> None:
-        rng = self._client.rng
-        while self.running:
-            await self._client.random_pause(self._interval_ms)
-            if self.running:
-                await self._set(rng.choice(LEVELS))
+    async def _clean_up(self) -> None:
         while not await self._set(NEWEST):
             await self._client.retry_pause()
-        self.finished = True
 
     async def _set(self, level: int) -> bool:
         """Sets the feature level, and returns whether that definitely succeeded. The current level is unknown, so it tries an upgrade and

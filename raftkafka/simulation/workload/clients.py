@@ -23,7 +23,7 @@ from raftkafka.protocol.messages.incremental_alter_configs import (
     AlterConfigsResource,
     IncrementalAlterConfigsRequest,
 )
-from raftkafka.simulation.client import GUEST, RequestLost, SimClient
+from raftkafka.simulation.client import GUEST, SimClient
 from raftkafka.simulation.preload import ARCHIVE, UNUSED_TOPIC_ID, PreloadSettings
 from raftkafka.simulation.workload.admin.acl_client import AclClient
 from raftkafka.simulation.workload.admin.config_admin import ConfigAdmin
@@ -119,27 +119,21 @@ class Clients:
         """Creates the workload's topics, and retries until all of them exist."""
         client = self._world.add_client()
         for topic in self.topics:
-            while not await self._create_topic(client, topic):
-                await client.retry_pause()
+            await self._create_topic(client, topic)
         for topic in self.ledger.topics if self.ledger is not None else ():
-            while not await self._create_topic(client, topic, configs=[self._min_isr_config(), INFINITE_RETENTION]):
-                await client.retry_pause()
-        while self.table is not None and not await self._create_topic(
-            client, TABLE_TOPIC, partitions=self.settings.table_partitions, configs=self.table.configs
-        ):
-            await client.retry_pause()
-        while self.changelog is not None and not await self._create_topic(
-            client, CHANGELOG_TOPIC, partitions=self.settings.table_partitions, configs=self.changelog.configs
-        ):
-            await client.retry_pause()
+            await self._create_topic(client, topic, configs=[self._min_isr_config(), INFINITE_RETENTION])
+        if self.table is not None:
+            await self._create_topic(client, TABLE_TOPIC, partitions=self.settings.table_partitions, configs=self.table.configs)
+        if self.changelog is not None:
+            await self._create_topic(client, CHANGELOG_TOPIC, partitions=self.settings.table_partitions, configs=self.changelog.configs)
         if self.shares is not None:
             await self.shares.configure_offset_reset()
 
     async def create_preload_topics(self, past: PreloadSettings) -> None:
         """Creates the topics that will be preloaded with data, and retries until all of them exist."""
         client = self._world.add_client()
-        while past.archive_partitions and not await self._create_topic(client, ARCHIVE, partitions=past.archive_partitions):
-            await client.retry_pause()
+        if past.archive_partitions:
+            await self._create_topic(client, ARCHIVE, partitions=past.archive_partitions)
         while past.offsets_kb and not await CoordinatorLink(client, GROUP).try_to_find():
             await client.retry_pause()
         while past.transactional_ids and not await CoordinatorLink(client, "idle", key_type=TRANSACTION).try_to_find():
@@ -264,11 +258,7 @@ class Clients:
             ]
         )
         while True:
-            try:
-                response = await client.call_any_broker(ApiKey.INCREMENTAL_ALTER_CONFIGS, request)
-            except RequestLost:
-                await client.retry_pause()
-                continue
+            response = await client.call_with_retries(ApiKey.INCREMENTAL_ALTER_CONFIGS, request)
             codes = [each.error_code for each in response.responses]
             result = " ".join(map(error_name, codes))
             self.recording.note(
@@ -498,7 +488,8 @@ class Clients:
 
     async def _create_topic(
         self, client: SimClient, name: str, *, partitions: int | None = None, configs: Sequence[CreatableTopicConfig] = ()
-    ) -> bool:
+    ) -> None:
+        """Creates a topic, and retries until it exists."""
         count = self.settings.partitions if partitions is None else partitions
         assignments = self._initial_assignment(count)
         topic = CreatableTopic(
@@ -509,10 +500,10 @@ class Clients:
             configs=list(configs) or [self._min_isr_config()],
         )
         request = CreateTopicsRequest(topics=[topic], timeout_ms=CREATE_TIMEOUT_MS)
-        try:
-            response = await client.call_any_broker(ApiKey.CREATE_TOPICS, request)
-        except RequestLost:
-            return False
-        code = response.topics[0].error_code
-        self.recording.note(client.name, phrase("events.create-topic", name=name, error=error_text(ErrorCode(code).name)))
-        return code in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS)
+        while True:
+            response = await client.call_with_retries(ApiKey.CREATE_TOPICS, request)
+            code = response.topics[0].error_code
+            self.recording.note(client.name, phrase("events.create-topic", name=name, error=error_text(ErrorCode(code).name)))
+            if code in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
+                return
+            await client.retry_pause()

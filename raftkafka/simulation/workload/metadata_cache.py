@@ -14,6 +14,7 @@ import attrs
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import ZERO_ID
 from raftkafka.protocol.api_keys import ApiKey
+from raftkafka.protocol.fetch_codec import FetchPartition
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic
 from raftkafka.simulation.client import Address, RequestLost, SimClient
 from raftkafka.simulation.events import Promise
@@ -81,8 +82,10 @@ class MetadataCache:
         """Returns the topic's cached partition count, or 0 if the topic is unknown."""
         return self._counts.get(topic, 0)
 
-    def address(self, node_id: int) -> Address | None:
-        return self._brokers.get(node_id)
+    def fetch_partition(self, topic_partition: TopicAndPartition, offset: int, max_bytes: int, *, leader_epoch: int = -1) -> FetchPartition:
+        """Returns the partition's entry for a Fetch request. It has the topic's name and its id, so it suits every version."""
+        topic, partition = topic_partition
+        return FetchPartition(topic, self.topic_id(topic), partition, offset, max_bytes, current_leader_epoch=leader_epoch)
 
     def invalidate(self, topic_partition: TopicAndPartition) -> None:
         """Invalidates the cached leader, after the broker returned an error or did not respond."""

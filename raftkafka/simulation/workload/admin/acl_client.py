@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from raftkafka.base.errors import ErrorCode
 from raftkafka.metadata.acls import WILDCARD, AclResource, Operation, Pattern, Permission
 from raftkafka.protocol.api_keys import ApiKey
-from raftkafka.protocol.fetch_codec import FetchPartition, FetchRequestData, FetchResponseData
+from raftkafka.protocol.fetch_codec import FetchRequestData, FetchResponseData
 from raftkafka.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from raftkafka.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
 from raftkafka.simulation.client import GUEST, RequestLost, SimClient
@@ -58,11 +58,7 @@ class AclClient(PeriodicClient):
         self, topic_partition: TopicAndPartition, leader: Leader, *, session_id: int, session_epoch: int
     ) -> FetchResponseData | None:
         """Returns the broker's fetch response, or None if there is none. An incremental fetch does not list the partition again."""
-        wanted = (
-            []
-            if session_id
-            else [FetchPartition(topic_partition[0], self._metadata.topic_id(topic_partition[0]), topic_partition[1], 0, MAX_BYTES)]
-        )
+        wanted = [] if session_id else [self._metadata.fetch_partition(topic_partition, 0, MAX_BYTES)]
         request = FetchRequestData(
             partitions=wanted, max_wait_ms=MAX_WAIT_MS, min_bytes=1, max_bytes=MAX_BYTES, session_id=session_id, session_epoch=session_epoch
         )

@@ -14,7 +14,7 @@ from typing import Any
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.texts import joined, phrase
 from raftkafka.protocol.api_keys import ApiKey
-from raftkafka.protocol.fetch_codec import FetchPartition, FetchPartitionResult, FetchRequestData
+from raftkafka.protocol.fetch_codec import FetchPartitionResult, FetchRequestData
 from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.events import US_PER_MS
@@ -115,15 +115,7 @@ class TableReader:
         leader = await self._metadata.find_leader(topic_partition)
         if leader is None:
             return None
-        part = FetchPartition(
-            topic_partition[0],
-            self._metadata.topic_id(topic_partition[0]),
-            topic_partition[1],
-            position,
-            MAX_BYTES,
-            current_leader_epoch=leader.epoch,
-            last_fetched_epoch=-1,
-        )
+        part = self._metadata.fetch_partition(topic_partition, position, MAX_BYTES, leader_epoch=leader.epoch)
         request = FetchRequestData(partitions=[part], max_wait_ms=MAX_WAIT_MS, min_bytes=1, max_bytes=MAX_BYTES)
         response = await self._request(topic_partition, leader, ApiKey.FETCH, request)
         if response is None or response.error_code != ErrorCode.NONE or not response.partitions:

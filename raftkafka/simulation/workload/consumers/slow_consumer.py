@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from raftkafka.protocol.api_keys import ApiKey
-from raftkafka.protocol.fetch_codec import FetchPartition, FetchRequestData
+from raftkafka.protocol.fetch_codec import FetchRequestData
 from raftkafka.simulation.client import SimClient
 from raftkafka.simulation.workload.consumers.fetcher import MAX_BYTES, MAX_WAIT_MS
 from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition
@@ -36,7 +36,7 @@ class SlowConsumer:
             leader = await self._metadata.find_leader(topic_partition)
             if leader is None:
                 continue
-            wanted = FetchPartition(topic_partition[0], self._metadata.topic_id(topic_partition[0]), topic_partition[1], 0, MAX_BYTES)
+            wanted = self._metadata.fetch_partition(topic_partition, 0, MAX_BYTES)
             request = FetchRequestData(partitions=[wanted], max_wait_ms=MAX_WAIT_MS, min_bytes=1, max_bytes=MAX_BYTES)
             responses = [client.request(leader.address, ApiKey.FETCH, request) for _ in range(rng.randint(1, MAX_FETCHES_IN_FLIGHT))]
             client.stop_reading()

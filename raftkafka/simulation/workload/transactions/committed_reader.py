@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from raftkafka.protocol.api_keys import ApiKey
-from raftkafka.protocol.fetch_codec import FetchPartition, FetchRequestData
+from raftkafka.protocol.fetch_codec import FetchRequestData
 from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.read_committed import committed_records
 from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition
@@ -41,15 +41,7 @@ class CommittedReader:
         leader = self._metadata.leader(topic_partition) or await self._metadata.find_leader(topic_partition)
         if leader is None:
             return [], position
-        part = FetchPartition(
-            topic_partition[0],
-            self._metadata.topic_id(topic_partition[0]),
-            topic_partition[1],
-            position,
-            MAX_BYTES,
-            current_leader_epoch=leader.epoch,
-            last_fetched_epoch=-1,
-        )
+        part = self._metadata.fetch_partition(topic_partition, position, MAX_BYTES, leader_epoch=leader.epoch)
         request = FetchRequestData(
             partitions=[part], max_wait_ms=MAX_WAIT_MS, min_bytes=1, max_bytes=MAX_BYTES, isolation_level=READ_COMMITTED
         )

@@ -13,6 +13,7 @@ from raftkafka.simulation.workload.compaction.table import TABLE_TOPIC, Table
 from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition, partition_name
 from raftkafka.simulation.workload.producers.batch import Batch
 from raftkafka.simulation.workload.producers.partition_queue import Identity, PartitionQueue
+from raftkafka.simulation.workload.producers.producer import outcome_of
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import ProducerStyle, WorkloadSettings
 from raftkafka.storage.batches.compression import Compression
@@ -94,7 +95,7 @@ class TableWriter:
         batch = Batch(topic_partition=topic_partition, values=[write.number for write in writes], begun_us=heap.now_us)
         self._queues[topic_partition].add(batch)
         delivery = await batch.done
-        outcome = OpType.OK if delivery.error is None else OpType.FAIL if delivery.definite else OpType.INFO
+        outcome = outcome_of(delivery)
         for index, write in enumerate(writes):
             write.outcome, write.ended_us = outcome, heap.now_us
             write.offset = delivery.base_offset + index if delivery.base_offset >= 0 else -1

@@ -159,7 +159,7 @@ class PartitionQueue:
                 self._woken = Promise()
                 await self._woken
                 continue
-            leader = self._metadata.leader(self._topic_partition) or await self._metadata.find_leader(self._topic_partition)
+            leader = await self._metadata.find_leader(self._topic_partition)
             if leader is None:
                 self._expire()
                 continue

@@ -38,7 +38,7 @@ class CommittedReader:
         return _numbers(records), next_position
 
     async def _fetch(self, topic_partition: TopicAndPartition, position: int) -> tuple[list[Record], int]:
-        leader = self._metadata.leader(topic_partition) or await self._metadata.find_leader(topic_partition)
+        leader = await self._metadata.find_leader(topic_partition)
         if leader is None:
             return [], position
         part = self._metadata.fetch_partition(topic_partition, position, MAX_BYTES, leader_epoch=leader.epoch)

@@ -174,7 +174,7 @@ class TransactionalClient:
     async def _produce(self, topic_partition: TopicAndPartition, payload: bytes) -> None:
         until_us = self.client.heap.now_us + self._patience_us
         while self.client.heap.now_us < until_us:
-            leader = self.metadata.leader(topic_partition) or await self.metadata.find_leader(topic_partition)
+            leader = await self.metadata.find_leader(topic_partition)
             if leader is None:
                 await self.client.retry_pause()
                 continue

@@ -46,30 +46,30 @@ def record_of(table: Table, write: TableWrite, offset: int) -> Record:
 
 def test_the_last_acknowledged_value_must_be_found(table: Table) -> None:
     old, new = written(table, "a", at=1), written(table, "a", at=3)
-    table.check(PARTITION, {"a": new.number}, since_us=10, now_us=11, who="c1")
+    table.check(PARTITION, {"a": new.number}, since_us=10, who="c1")
     for found in ({"a": old.number}, {}):
         with pytest.raises(Violation, match="key a is"):
-            table.check(PARTITION, found, since_us=10, now_us=11, who="c1")
+            table.check(PARTITION, found, since_us=10, who="c1")
 
 
 def test_write_with_unknown_outcome_may_or_may_not_be_visible(table: Table) -> None:
     sure, unsure = written(table, "a", at=1), written(table, "a", at=3, outcome=OpType.INFO)
     for found in (sure, unsure):
-        table.check(PARTITION, {"a": found.number}, since_us=10, now_us=11, who="c1")
+        table.check(PARTITION, {"a": found.number}, since_us=10, who="c1")
 
 
 def test_deleted_key_is_absent_or_has_its_tombstone(table: Table) -> None:
     value, deletion = written(table, "a", at=1), written(table, "a", at=3, deletes=True)
-    table.check(PARTITION, {}, since_us=10, now_us=11, who="c1")
-    table.check(PARTITION, {"a": deletion.number}, since_us=10, now_us=11, who="c1")
+    table.check(PARTITION, {}, since_us=10, who="c1")
+    table.check(PARTITION, {"a": deletion.number}, since_us=10, who="c1")
     with pytest.raises(Violation, match="should be deletion"):
-        table.check(PARTITION, {"a": value.number}, since_us=10, now_us=11, who="c1")
+        table.check(PARTITION, {"a": value.number}, since_us=10, who="c1")
 
 
 def test_key_written_during_the_read_is_not_checked(table: Table) -> None:
     written(table, "a", at=1)
     table.begin(PARTITION, "a", deletes=False, now_us=20)
-    table.check(PARTITION, {}, since_us=10, now_us=30, who="c1")
+    table.check(PARTITION, {}, since_us=10, who="c1")
 
 
 def test_an_offset_keeps_its_record(table: Table) -> None:

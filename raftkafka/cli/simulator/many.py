@@ -84,7 +84,6 @@ class BatchStats:
         self._began = time.monotonic()
         self._last_printed = self._began
         self._virtual_ms = 0
-        self._events = 0
         self._acknowledged = 0
         self._faults: Counter[str] = Counter()
         self._seeds_of: Counter[str] = Counter()
@@ -97,7 +96,6 @@ class BatchStats:
         """Counts a finished run and updates the progress line."""
         self.seeds += 1
         self._virtual_ms += report.virtual_ms
-        self._events += report.events
         self._acknowledged += report.acknowledged
         self._faults.update(report.faults)
         self._seeds_of[profile] += 1

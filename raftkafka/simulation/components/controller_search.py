@@ -88,7 +88,6 @@ class ControllerSearch:
         """The image of a broker that learns of changes only from the snapshots at failovers."""
         self._uncommitted: list[tuple[ImageEntry, MetadataImage]] = []
         """Each uncommitted entry, and the image after it."""
-        self._request: object = None
         self._unanswered: dict[int, str] = {}
         self._request_count = 0
         self._late: list[ControllerRequest] = []

@@ -98,9 +98,7 @@ class Table:
         )
         return number
 
-    def check(
-        self, topic_partition: TopicAndPartition, found: Found, *, since_us: int, now_us: int, who: str, end_offset: int | None = None
-    ) -> None:
+    def check(self, topic_partition: TopicAndPartition, found: Found, *, since_us: int, who: str, end_offset: int | None = None) -> None:
         """Checks the result of a read that began at `since_us` and covered the whole partition as of that time. Raises `Violation`.
 
         Keys that were written at or after `end_offset` are skipped, because an isolated, deposed leader returns a stale end offset.

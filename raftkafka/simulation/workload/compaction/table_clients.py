@@ -91,7 +91,7 @@ class TableClients:
                         for record in decode_records(buffer, position):
                             found[(record.key or b"").decode()] = self._table.seen(topic_partition, record, name)
                 offset = read.next_offset
-            self._table.check(topic_partition, found, since_us=now_us, now_us=now_us, who=name)
+            self._table.check(topic_partition, found, since_us=now_us, who=name)
 
     def _logs(self) -> list[tuple[str, PartitionLog]]:
         return [

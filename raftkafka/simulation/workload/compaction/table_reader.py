@@ -81,7 +81,7 @@ class TableReader:
         self._recording.note(who, phrase("events.read-table", where=partition_name(topic_partition), offset=position, count=len(found)))
         if heap.now_us - since_us < self._patience_us:
             reported_end = None if is_current else end_offset
-            self._table.check(topic_partition, found, since_us=since_us, now_us=heap.now_us, who=who, end_offset=reported_end)
+            self._table.check(topic_partition, found, since_us=since_us, who=who, end_offset=reported_end)
 
     def _apply_response(
         self, topic_partition: TopicAndPartition, position: int, result: FetchPartitionResult, found: dict[str, int]
@@ -106,7 +106,7 @@ class TableReader:
                 continue
             part = ListOffsetsPartition(partition_index=topic_partition[1], current_leader_epoch=leader.epoch, timestamp=timestamp)
             request = ListOffsetsRequest(replica_id=-1, topics=[ListOffsetsTopic(name=topic_partition[0], partitions=[part])])
-            response = await self._request(topic_partition, leader, ApiKey.LIST_OFFSETS, request)
+            response = await self._request(leader, ApiKey.LIST_OFFSETS, request)
             if response is not None and response.topics[0].partitions[0].error_code == ErrorCode.NONE:
                 return int(response.topics[0].partitions[0].offset)
             await self._back_off(topic_partition)
@@ -117,7 +117,7 @@ class TableReader:
             return None
         part = self._metadata.fetch_partition(topic_partition, position, MAX_BYTES, leader_epoch=leader.epoch)
         request = FetchRequestData(partitions=[part], max_wait_ms=MAX_WAIT_MS, min_bytes=1, max_bytes=MAX_BYTES)
-        response = await self._request(topic_partition, leader, ApiKey.FETCH, request)
+        response = await self._request(leader, ApiKey.FETCH, request)
         if response is None or response.error_code != ErrorCode.NONE or not response.partitions:
             await self._back_off(topic_partition)
             return None
@@ -127,7 +127,7 @@ class TableReader:
             return None
         return result
 
-    async def _request(self, topic_partition: TopicAndPartition, leader: Leader, api_key: int, request: object) -> Any:
+    async def _request(self, leader: Leader, api_key: int, request: object) -> Any:
         try:
             return await self._client.call(leader.address, api_key, request)
         except RequestLost:

@@ -92,7 +92,7 @@ class TableWriter:
             self._table.begin(topic_partition, key, deletes=rng.random() < self._settings.table_delete_share, now_us=heap.now_us)
             for key in keys
         ]
-        batch = Batch(topic_partition=topic_partition, values=[write.number for write in writes], begun_us=heap.now_us)
+        batch = Batch(values=[write.number for write in writes], begun_us=heap.now_us)
         self._queues[topic_partition].add(batch)
         delivery = await batch.done
         outcome = outcome_of(delivery)

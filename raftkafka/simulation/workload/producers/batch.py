@@ -8,7 +8,6 @@ from collections.abc import Sequence
 import attrs
 
 from raftkafka.simulation.events import Promise
-from raftkafka.simulation.workload.metadata_cache import TopicAndPartition
 from raftkafka.storage.batches.compression import Compression
 from raftkafka.storage.record_batch import CRC_START, Record, build_batch, crc_matches, decode_records, read_header
 
@@ -49,7 +48,6 @@ class Batch:
     may have appended the batch.
     """
 
-    topic_partition: TopicAndPartition
     values: Sequence[int]
     begun_us: int
     done: Promise[Delivery] = attrs.field(factory=Promise)

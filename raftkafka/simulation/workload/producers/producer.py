@@ -122,7 +122,7 @@ class Producer:
         topic_partition = rng.choice(self._topic_partitions) if self._skew is None else self._skew.choose(rng)
         values = recording.next_values(rng.randint(1, self._settings.max_records_per_batch))
         key = partition_name(topic_partition)
-        batch = Batch(topic_partition=topic_partition, values=values, begun_us=self._client.heap.now_us)
+        batch = Batch(values=values, begun_us=self._client.heap.now_us)
         index = recording.invoke(process, "send", [["send", key, value] for value in values])
         self._queues[topic_partition].add(batch)
         delivery = await batch.done

@@ -109,10 +109,7 @@ class LeaderFetcher:
         if old is not None:
             target.in_session = old.in_session
         self.targets[partition.key] = target
-        self._forgotten.pop(partition.key, None)
-        self._delayed.pop(partition.key, None)
-        self._changed[partition.key] = None
-        self._urgent = True
+        self._resume(partition.key)
 
     def remove(self, key: PartitionKey) -> None:
         """Stops fetching the partition."""
@@ -133,12 +130,15 @@ class LeaderFetcher:
 
     def failed(self, now_ms: int) -> None:
         """Handles a link that closed or failed to open. All requests in flight are lost, and the fetcher reconnects after a backoff."""
+        self._forget_link()
+        self._link_retry_ms = now_ms + self._backoff_ms
+        self._backoff_ms = min(2 * self._backoff_ms, self._settings.replica_fetch_backoff_ms)
+
+    def _forget_link(self) -> None:
         self._link_open = self._link_wanted = False
         self._in_flight.clear()
         self._response_deadline_ms = NEVER_MS
         self._reset_session()
-        self._link_retry_ms = now_ms + self._backoff_ms
-        self._backoff_ms = min(2 * self._backoff_ms, self._settings.replica_fetch_backoff_ms)
 
     def _reset_session(self) -> None:
         self._generation += 1
@@ -177,10 +177,7 @@ class LeaderFetcher:
 
     def _close_unused(self) -> None:
         if self._link_wanted:
-            self._link_open = self._link_wanted = False
-            self._in_flight.clear()
-            self._response_deadline_ms = NEVER_MS
-            self._reset_session()
+            self._forget_link()
             self._replicas.outputs.append(CloseLeaderLink(self.leader_id))
 
     def _send_request(self, now_ms: int) -> None:
@@ -313,15 +310,19 @@ class LeaderFetcher:
             target.in_session = False
             self._forgotten[key] = None
 
+    def _resume(self, key: PartitionKey) -> None:
+        """Ends any delay of the partition, and lists it in the next request, which is urgent."""
+        self._delayed.pop(key, None)
+        self._forgotten.pop(key, None)
+        self._changed[key] = None
+        self._urgent = True
+
     def flushed(self, key: PartitionKey) -> None:
         """Resumes fetching a partition that was waiting for its log to be flushed."""
         target = self.targets.get(key)
         if target is not None and target.awaits_flush and target.partition.can_ack_whole_log:
             target.awaits_flush = False
-            del self._delayed[key]
-            self._forgotten.pop(key, None)
-            self._changed[key] = None
-            self._urgent = True
+            self._resume(key)
 
     def _delay_throttled(self, now_ms: int) -> None:
         """Removes throttled partitions from the session for now. Otherwise the leader would send one batch for every request."""
@@ -363,10 +364,7 @@ class LeaderFetcher:
             if until_ms <= now_ms:
                 until_ms = self.targets[key].delayed_until_ms = self._throttle.ready_ms(self.targets[key].partition, now_ms)
             if until_ms <= now_ms:
-                del self._delayed[key]
-                self._forgotten.pop(key, None)
-                self._changed[key] = None
-                self._urgent = True
+                self._resume(key)
             else:
                 self._next_delay_end_ms = min(self._next_delay_end_ms, until_ms)
 
@@ -408,10 +406,6 @@ class FetcherPool:
     def active(self) -> list[LeaderFetcher]:
         """Returns the fetchers that have at least one partition."""
         return [fetcher for fetcher in self._fetchers.values() if fetcher.targets]
-
-    def leader_of(self, key: PartitionKey) -> NodeId | None:
-        """Returns the broker that the partition is fetched from."""
-        return self._leader_of.get(key)
 
     def send_all(self, now_ms: int) -> None:
         """Opens links and sends any requests that are due. Call it after changing assignments."""

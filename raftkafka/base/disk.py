@@ -11,6 +11,7 @@ Implementations: `server.disk` (the real file system) and `simulation.disk` (whi
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import closing
 from typing import Protocol
 
 import attrs
@@ -131,9 +132,11 @@ def write_new_file(disk: Disk, path: str, data: bytes) -> None:
     truncated, and the reader must treat these three cases alike.
     """
     disk.delete(path)
-    file = disk.open(path, create=True)
-    try:
+    append_to_file(disk, path, data)
+
+
+def append_to_file(disk: Disk, path: str, data: bytes) -> None:
+    """Appends to a file that is not open, and creates it if it is missing."""
+    with closing(disk.open(path, create=True)) as file:
         if data:
             file.append([data])
-    finally:
-        file.close()

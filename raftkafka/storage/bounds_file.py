@@ -20,6 +20,7 @@ import enum
 import struct
 import sys
 from collections.abc import Mapping
+from contextlib import closing
 from typing import NamedTuple
 
 import attrs
@@ -162,11 +163,8 @@ class BoundsFile:
 
     def _grow(self) -> None:
         """Doubles the file. The existing rows keep their older mapping, which shows the same pages."""
-        file = self._disk.open(self._path)
-        try:
+        with closing(self._disk.open(self._path)) as file:
             file.append([bytes(2 * self._row_count * _ROW.size - file.size_bytes)])
-        finally:
-            file.close()
         self._words = self._disk.map_words(self._path)
         self._free_numbers = list(range(2 * self._row_count - 1, self._row_count - 1, -1))
         self._row_count *= 2

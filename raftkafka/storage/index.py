@@ -19,13 +19,14 @@ import sys
 from array import array
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable
+from contextlib import closing
 from itertools import islice
 from operator import attrgetter, lt
 from typing import NamedTuple
 
 from crc32c import crc32c
 
-from raftkafka.base.disk import Disk
+from raftkafka.base.disk import Disk, append_to_file
 
 OFFSET_ENTRY_BYTES = 8
 MAX_RELATIVE_OFFSET = 2**31 - 1
@@ -122,7 +123,7 @@ class OffsetIndex:
         numbers[1::2] = self._positions[self._written :]
         if sys.byteorder == "little":
             numbers.byteswap()
-        _append_to(self._disk, self.path, numbers.tobytes())
+        append_to_file(self._disk, self.path, numbers.tobytes())
         self._written = count
 
     def _truncate_file(self, entries: int) -> None:
@@ -204,7 +205,7 @@ class TimeIndex:
         if count == self._written and self._disk.exists(self.path):
             return
         pairs = zip(self._timestamps[self._written :], self._offsets[self._written :], strict=True)
-        _append_to(self._disk, self.path, b"".join(_TIME_ENTRY.pack(*pair) for pair in pairs))
+        append_to_file(self._disk, self.path, b"".join(_TIME_ENTRY.pack(*pair) for pair in pairs))
         self._written = count
 
     def _truncate_file(self, entries: int) -> None:
@@ -277,13 +278,13 @@ class TransactionIndex:
 
     def create(self) -> None:
         """Creates the file if it does not exist."""
-        _append_to(self._disk, self.path, b"")
+        append_to_file(self._disk, self.path, b"")
 
     def append(self, aborted: AbortedTransaction) -> None:
         data = encode_aborted([aborted])
         self._entries.append(aborted)
         self.checksum = crc32c(data, self.checksum)
-        _append_to(self._disk, self.path, data)
+        append_to_file(self._disk, self.path, data)
 
     def truncate_to(self, end_offset: int) -> None:
         """Removes the transactions whose markers are at or above `end_offset`."""
@@ -331,22 +332,10 @@ def encode_aborted(entries: Iterable[AbortedTransaction]) -> bytes:
     return b"".join(_ABORTED_ENTRY.pack(_ABORTED_VERSION, *entry) for entry in entries)
 
 
-def _append_to(disk: Disk, path: str, data: bytes) -> None:
-    file = disk.open(path, create=True)
-    try:
-        if data:
-            file.append([data])
-    finally:
-        file.close()
-
-
 def _truncate(disk: Disk, path: str, size_bytes: int) -> None:
     if disk.exists(path):
-        file = disk.open(path)
-        try:
+        with closing(disk.open(path)) as file:
             file.truncate(size_bytes)
-        finally:
-            file.close()
 
 
 def _read_columns(data: bytes) -> tuple[array[int], array[int]]:

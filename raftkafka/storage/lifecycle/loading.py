@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Generator, Iterable
+from contextlib import closing
 from typing import NamedTuple
 
 import attrs
@@ -120,12 +121,9 @@ def _has_records(disk: Disk, path: str) -> bool:
     """Returns whether any segment in a partition directory is non-empty."""
     for name in disk.list_dir(path):
         if name.endswith(LOG_SUFFIX):
-            file = disk.open(f"{path}/{name}")
-            try:
+            with closing(disk.open(f"{path}/{name}")) as file:
                 if file.size_bytes:
                     return True
-            finally:
-                file.close()
     return False
 
 

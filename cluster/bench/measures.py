@@ -68,11 +68,11 @@ def start_and_wait(system: Nodes) -> tuple[float, float]:
     return time.monotonic() - begin, total_cpu_s(system)
 
 
-def new_topic(system: Nodes, *, partitions: int, min_isr: int = 1, replicas: int | None = None) -> str:
+def new_topic(system: Nodes, *, partitions: int, min_isr: int = 1) -> str:
     """Creates a topic and waits until it has leaders."""
     name = f"bench-{next(_numbers)}"
     config = {"min.insync.replicas": str(min_isr)}
-    factor = replicas if replicas is not None else min(3, len(system.node_ids))
+    factor = min(3, len(system.node_ids))
     client = admin(system)
     client.create_topics([NewTopic(name, partitions, factor, config=config)])[name].result(60)
     wait_until(lambda: all_led(client, name, partitions), timeout_s=60, what=f"leaders of {name}")

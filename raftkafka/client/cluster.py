@@ -84,7 +84,6 @@ class Unsupported(PeerError):
 
     def __init__(self, api_name: str) -> None:
         super().__init__(f"The broker does not support {api_name}.")
-        self.api_name = api_name
 
 
 class Unreachable(RequestFailed):

@@ -109,9 +109,9 @@ def value_in_ms(definition: ConfigDef, value: int) -> int:
     return value
 
 
-def nearest_names(name: str, known: Iterable[str], *, limit: int = 1, likeness: float = 0.75) -> list[str]:
-    """Returns the known names that are most similar to `name`, best first. `likeness` is the minimum similarity, where 1.0 is identical."""
-    return difflib.get_close_matches(name, list(known), n=limit, cutoff=likeness)
+def nearest_names(name: str, known: Iterable[str], *, likeness: float = 0.75) -> list[str]:
+    """Returns the known name that is most similar to `name`, if any. `likeness` is the minimum similarity, where 1.0 is identical."""
+    return difflib.get_close_matches(name, list(known), n=1, cutoff=likeness)
 
 
 def _invalid(definition: ConfigDef, text: str, reason: str) -> InvalidValue:

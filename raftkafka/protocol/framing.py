@@ -212,9 +212,9 @@ def _request_start(api_key: int, version: int, client_id: str | None) -> bytes:
     return bytes(out)
 
 
-def finish_frame(out: bytearray, more_bytes: int = 0) -> bytes:
-    """Fills in the length prefix and returns the frame. `more_bytes` is the size of any part of the frame that is sent after `out`."""
-    _INT32.pack_into(out, 0, len(out) - 4 + more_bytes)
+def finish_frame(out: bytearray) -> bytes:
+    """Fills in the length prefix and returns the frame."""
+    _INT32.pack_into(out, 0, len(out) - 4)
     return bytes(out)
 
 

@@ -72,7 +72,6 @@ class Usage:
     sends: Sequence[Send]
     consumes: bool
     is_group_member: bool
-    is_share_consumer: bool
     has_plain_commits: bool
     """Whether it commits offsets outside transactions."""
     has_transactions: bool
@@ -90,7 +89,6 @@ def usage_of(seen: Observations) -> Usage:
         sends=sends,
         consumes=bool(since(seen.deliveries, steady_s)),
         is_group_member=bool(seen.member_events),
-        is_share_consumer=bool(seen.shares),
         has_plain_commits=any(not commit.is_transactional for commit in since(seen.commits, steady_s)),
         has_transactions=any(send.header.is_transactional for send in sends),
     )

@@ -1,4 +1,4 @@
-"""The exceptions with which a tool fails. Each has a message for the user and an exit code for scripts."""
+"""The exceptions with which a tool fails. Each has a message for the user, and makes the tool exit with code 1."""
 
 from __future__ import annotations
 
@@ -11,15 +11,10 @@ def with_reason(sentence: str, error: Exception) -> str:
 class UsageError(Exception):
     """The command line is invalid. `run_tool` prints the message and, if `hint` is set, a pointer to --help."""
 
-    def __init__(self, text: str, *, exit_code: int = 1, hint: bool = True) -> None:
+    def __init__(self, text: str, *, hint: bool = True) -> None:
         super().__init__(text)
-        self.exit_code = exit_code
         self.hint = hint
 
 
 class ToolError(Exception):
     """The tool failed. The message is printed to stderr as it is, and an empty message prints nothing."""
-
-    def __init__(self, text: str, exit_code: int = 1) -> None:
-        super().__init__(text)
-        self.exit_code = exit_code

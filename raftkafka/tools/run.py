@@ -46,10 +46,10 @@ def exit_code_of(work: Callable[[], int], *, hint: str = "") -> int:
         return end.code if isinstance(end.code, int) else 0
     except UsageError as error:
         _print_error(f"{error}\n{hint}" if error.hint else str(error))
-        return error.exit_code
+        return 1
     except ToolError as error:
         _print_error(str(error))
-        return error.exit_code
+        return 1
     except KeyboardInterrupt:
         return INTERRUPTED
     except BrokenPipeError:

@@ -12,7 +12,7 @@ import attrs
 import trio
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.base.ids import TopicPartition
+from raftkafka.base.ids import TopicPartition, partitions_by_topic
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.cluster.elastic.describe import describe_cluster, describe_log_dirs, raise_on_error
 from raftkafka.cluster.elastic.progress import ReportProgress, bytes_text
@@ -195,9 +195,7 @@ class _ProgressTracker:
 
 async def elect_preferred(client: ClusterClient, partitions: Sequence[TopicPartition]) -> None:
     """Runs a preferred leader election for these partitions."""
-    topics: dict[str, list[int]] = {}
-    for topic, number in partitions:
-        topics.setdefault(topic, []).append(number)
+    topics = partitions_by_topic(partitions)
     request = ElectLeadersRequest(
         election_type=0, topic_partitions=[TopicPartitions(topic=name, partitions=numbers) for name, numbers in topics.items()]
     )

@@ -55,6 +55,14 @@ def partition_keys(topic_id: TopicId, partitions: Iterable[int]) -> Iterator[Par
     return map(_make_key, zip(repeat(topic_id), partitions))
 
 
+def partitions_by_topic(partitions: Iterable[tuple[str, int]]) -> dict[str, list[int]]:
+    """Returns the partition numbers of each topic, as many requests list them. Topics and numbers keep their order."""
+    topics: dict[str, list[int]] = {}
+    for topic, partition in partitions:
+        topics.setdefault(topic, []).append(partition)
+    return topics
+
+
 def random_id(rng: random.Random) -> bytes:
     """Returns a random 16-byte id that is not reserved. Its text never begins with a dash, which would look like a command-line option."""
     while True:

@@ -18,7 +18,7 @@ from collections.abc import Callable, Mapping
 import attrs
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.base.ids import NO_NODE, NodeId, TopicPartition
+from raftkafka.base.ids import NO_NODE, NodeId, TopicPartition, partitions_by_topic
 from raftkafka.base.never import NEVER_MS
 from raftkafka.protocol.messages.write_txn_markers import (
     WritableTxnMarker,
@@ -185,9 +185,7 @@ class MarkerQueue:
 def build_marker(completion: PendingCompletion, partitions: list[TopicPartition]) -> WritableTxnMarker:
     """Returns the marker that ends a transaction in these partitions."""
     transaction = completion.transaction
-    topics: dict[str, list[int]] = {}
-    for partition in partitions:
-        topics.setdefault(partition.topic, []).append(partition.partition)
+    topics = partitions_by_topic(partitions)
     return WritableTxnMarker(
         producer_id=transaction.producer_id,
         producer_epoch=transaction.producer_epoch,

@@ -11,7 +11,7 @@ import struct
 from collections.abc import Mapping
 
 from raftkafka.base.errors import DecodeError
-from raftkafka.base.ids import TopicPartition
+from raftkafka.base.ids import TopicPartition, partitions_by_topic
 from raftkafka.coordinator.records import CoordinatorRecord
 from raftkafka.protocol.framing import read_message, read_versioned, write_message, write_versioned
 from raftkafka.protocol.messages import transaction_records as schemas
@@ -80,7 +80,5 @@ def decode_transaction(value: bytes) -> Transaction:
 
 
 def _by_topic(partitions: Mapping[TopicPartition, None]) -> list[schemas.TransactionPartitions]:
-    topics: dict[str, list[int]] = {}
-    for partition in partitions:
-        topics.setdefault(partition.topic, []).append(partition.partition)
+    topics = partitions_by_topic(partitions)
     return [schemas.TransactionPartitions(topic=topic, partition_ids=indexes) for topic, indexes in topics.items()]

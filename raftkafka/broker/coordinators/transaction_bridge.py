@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping
 from functools import partial
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.base.ids import NO_NODE, TopicPartition
+from raftkafka.base.ids import NO_NODE, TopicPartition, partitions_by_topic
 from raftkafka.base.rules import Rule
 from raftkafka.broker.components import Components
 from raftkafka.broker.coordinators.marker_stamps import MarkerStamper
@@ -144,9 +144,7 @@ class TransactionBridge:
 
 
 def _transaction(verification: VerificationRequest) -> AddPartitionsToTxnTransaction:
-    topics: dict[str, list[int]] = {}
-    for partition in verification.partitions:
-        topics.setdefault(partition.topic, []).append(partition.partition)
+    topics = partitions_by_topic(verification.partitions)
     return AddPartitionsToTxnTransaction(
         transactional_id=verification.transactional_id,
         producer_id=verification.producer_id,

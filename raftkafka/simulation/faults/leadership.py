@@ -15,7 +15,7 @@ import contextlib
 import random
 from collections.abc import Callable, Mapping, Sequence
 
-from raftkafka.base.ids import NodeId, TopicPartition
+from raftkafka.base.ids import NodeId, TopicPartition, partitions_by_topic
 from raftkafka.base.texts import phrase
 from raftkafka.controller.policy import TopicPolicy
 from raftkafka.faults.kinds import ALL
@@ -207,9 +207,7 @@ class _Move:
         return not response.error_code and not any(codes)
 
     async def _elect(self, assignment: Assignment) -> bool:
-        by_topic: dict[str, list[int]] = {}
-        for name in assignment:
-            by_topic.setdefault(name.topic, []).append(name.partition)
+        by_topic = partitions_by_topic(assignment)
         topics = [TopicPartitions(topic=topic, partitions=indexes) for topic, indexes in by_topic.items()]
         request = ElectLeadersRequest(election_type=PREFERRED_ELECTION, topic_partitions=topics, timeout_ms=TIMEOUT_MS)
         response = await self._client.call_any_broker(ApiKey.ELECT_LEADERS, request)

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 
 import attrs
 
-from raftkafka.base.ids import TopicPartition
+from raftkafka.base.ids import TopicPartition, partitions_by_topic
 from raftkafka.base.tables import Rows, padded, widest
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest
@@ -168,9 +168,7 @@ def print_members(group: Group, *, verbose: bool) -> None:
 
 def _assignment_text(partitions: Sequence[TopicPartition]) -> str:
     """Formats an assignment as `topic-a:0,1;topic-b:2`, or as `-` if it is empty."""
-    by_topic: dict[str, list[int]] = {}
-    for partition in sorted(partitions):
-        by_topic.setdefault(partition.topic, []).append(partition.partition)
+    by_topic = partitions_by_topic(sorted(partitions))
     texts = (f"{topic}:{','.join(map(str, numbers))}" for topic, numbers in by_topic.items())
     return ";".join(sorted(texts)) or MISSING
 

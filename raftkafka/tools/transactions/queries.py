@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 import trio
 
 from raftkafka.base.errors import ErrorCode, PeerError
-from raftkafka.base.ids import TopicPartition
+from raftkafka.base.ids import TopicPartition, partitions_by_topic
 from raftkafka.client.cluster import BACKOFF_S, TRANSACTION_COORDINATOR, ClusterClient, PartitionsUnavailable
 from raftkafka.client.connection import RequestFailed
 from raftkafka.protocol.api_keys import ApiKey
@@ -98,9 +98,7 @@ async def producers_of(
 
 
 def _producers_request(partitions: Sequence[TopicPartition]) -> DescribeProducersRequest:
-    by_topic: dict[str, list[int]] = {}
-    for partition in partitions:
-        by_topic.setdefault(partition.topic, []).append(partition.partition)
+    by_topic = partitions_by_topic(partitions)
     return DescribeProducersRequest(topics=[TopicRequest(name=name, partition_indexes=indexes) for name, indexes in by_topic.items()])
 
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from raftkafka.base.ids import partitions_by_topic
 from raftkafka.protocol.framing import read_versioned, write_versioned
 from raftkafka.protocol.messages.consumer_protocol import (
     AssignedTopicPartition,
@@ -24,13 +25,15 @@ PROTOCOL_VERSION = 1
 
 def encode_subscription(topics: Sequence[str], owned: Sequence[TopicAndPartition]) -> bytes:
     """Encodes the subscription that a member sends in JoinGroup."""
-    parts = [OwnedTopicPartition(topic=topic, partitions=partitions) for topic, partitions in _by_topic(owned).items()]
+    parts = [OwnedTopicPartition(topic=topic, partitions=partitions) for topic, partitions in partitions_by_topic(owned).items()]
     return write_versioned(ConsumerProtocolSubscription(topics=list(topics), owned_partitions=parts), PROTOCOL_VERSION)
 
 
 def encode_assignment(topic_partitions: Sequence[TopicAndPartition]) -> bytes:
     """Encodes the assignment that the group leader sends in SyncGroup."""
-    parts = [AssignedTopicPartition(topic=topic, partitions=partitions) for topic, partitions in _by_topic(topic_partitions).items()]
+    parts = [
+        AssignedTopicPartition(topic=topic, partitions=partitions) for topic, partitions in partitions_by_topic(topic_partitions).items()
+    ]
     return write_versioned(ConsumerProtocolAssignment(assigned_partitions=parts), PROTOCOL_VERSION)
 
 
@@ -88,10 +91,3 @@ def assign_cooperative(subscriptions: Mapping[str, bytes], partition_counts: Map
         member = min(members, key=lambda candidate: len(assigned[candidate]))
         assigned[member].append(topic_partition)
     return assigned
-
-
-def _by_topic(topic_partitions: Sequence[TopicAndPartition]) -> dict[str, list[int]]:
-    topics: dict[str, list[int]] = {}
-    for topic, partition in topic_partitions:
-        topics.setdefault(topic, []).append(partition)
-    return topics

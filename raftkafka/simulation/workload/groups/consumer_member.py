@@ -13,6 +13,7 @@ import uuid
 from collections.abc import Sequence
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.base.ids import partitions_by_topic
 from raftkafka.base.texts import phrase
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, TopicPartitions
@@ -128,9 +129,7 @@ class ConsumerMember:
         return await self._apply_assignment(topic_partitions) and await self._heartbeat()
 
     def _owned(self) -> list[TopicPartitions]:
-        topics: dict[str, list[int]] = {}
-        for topic, partition in sorted(self.assigned):
-            topics.setdefault(topic, []).append(partition)
+        topics = partitions_by_topic(sorted(self.assigned))
         return [TopicPartitions(topic_id=self._metadata.topic_id(topic), partitions=partitions) for topic, partitions in topics.items()]
 
     def _handle_error(self, code: ErrorCode) -> None:

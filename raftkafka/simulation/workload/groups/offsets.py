@@ -8,6 +8,7 @@ import attrs
 
 from jepsen_like.history import OpType
 from raftkafka.base.errors import ErrorCode
+from raftkafka.base.ids import partitions_by_topic
 from raftkafka.base.texts import phrase
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.offset_commit import (
@@ -140,9 +141,7 @@ class GroupOffsets:
         )
 
     def _fetch_request(self, topic_partitions: Sequence[TopicAndPartition]) -> OffsetFetchRequest:
-        topics: dict[str, list[int]] = {}
-        for topic, partition in topic_partitions:
-            topics.setdefault(topic, []).append(partition)
+        topics = partitions_by_topic(topic_partitions)
         parts = [OffsetFetchRequestTopics(name=topic, partition_indexes=partitions) for topic, partitions in topics.items()]
         return OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=self._coordinator.group, topics=parts)])
 

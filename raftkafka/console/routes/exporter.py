@@ -23,6 +23,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
+from raftkafka.broker.metrics.text import escaped
 from raftkafka.client.cluster import ClusterClient, Unreachable
 from raftkafka.cluster.state.snapshot import Health, Snapshot, derive_snapshot
 from raftkafka.cluster.state.survey import discover_nodes, survey, survey_folder_cluster
@@ -92,7 +93,7 @@ class Page:
 
     def add(self, name: str, value: float, **labels: object) -> None:
         """Adds one sample."""
-        shown = ",".join(f'{label}="{_escaped(str(text))}"' for label, text in labels.items())
+        shown = ",".join(f'{label}="{escaped(str(text))}"' for label, text in labels.items())
         self._samples.setdefault(name, []).append(f"kafka_{name}{{{shown}}} {value}\n" if shown else f"kafka_{name} {value}\n")
 
     def text(self) -> str:
@@ -149,7 +150,3 @@ async def _add_group(page: Page, cluster: ClusterClient, group_id: str, starts: 
         page.add("consumergroup_current_offset_sum", sum(committed[each] for each in partitions), consumergroup=group_id, topic=topic)
         if all(each in ends for each in partitions):
             page.add("consumergroup_lag_sum", sum(lags[each] or 0 for each in partitions), consumergroup=group_id, topic=topic)
-
-
-def _escaped(text: str) -> str:
-    return text.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")

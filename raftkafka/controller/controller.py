@@ -328,7 +328,7 @@ class QuorumController:
             case DeleteTopicsRequest():
                 return decide_delete_topics(image, request, settings, now_ms)
             case CreatePartitionsRequest():
-                return decide_create_partitions(image, request, settings, self._rng, now_ms)
+                return decide_create_partitions(image, request, self._rng, now_ms)
             case IncrementalAlterConfigsRequest():
                 return decide_incremental_alter_configs(image, request, settings)
             case AlterConfigsRequest():

@@ -282,9 +282,7 @@ def _partition_records(
     return records
 
 
-def decide_create_partitions(
-    image: MetadataImage, request: CreatePartitionsRequest, settings: BrokerSettings, rng: random.Random, now_ms: int
-) -> Decision:
+def decide_create_partitions(image: MetadataImage, request: CreatePartitionsRequest, rng: random.Random, now_ms: int) -> Decision:
     """Adds partitions to topics. A topic that appears twice in the request gets one error and no new partitions."""
     results = []
     records: list[Record] = []
@@ -296,7 +294,7 @@ def decide_create_partitions(
         try:
             if topic.name in named_twice:
                 raise ApiError(ErrorCode.INVALID_REQUEST, "Duplicate topic name.")
-            added = _added_partitions(image, topic, settings, rng)
+            added = _added_partitions(image, topic, rng)
         except ApiError as error:
             result.error_code, result.error_message = error.code, error.message or None
             continue
@@ -308,9 +306,7 @@ def decide_create_partitions(
     return Decision(reply=response, records=records, observed=observations, applied_by_ms=now_ms + max(request.timeout_ms, 0))
 
 
-def _added_partitions(
-    image: MetadataImage, topic: CreatePartitionsTopic, settings: BrokerSettings, rng: random.Random
-) -> list[PartitionRecord]:
+def _added_partitions(image: MetadataImage, topic: CreatePartitionsTopic, rng: random.Random) -> list[PartitionRecord]:
     existing = image.topics.by_name.get(topic.name)
     if existing is None:
         raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "This server does not host this topic-partition.")

@@ -241,13 +241,17 @@ class _Output:
 
 
 def _validated_batches(segment: LogSegment, *, position: int, end_position: int) -> Iterator[tuple[bytes, BatchHeader]]:
-    """Yields every batch in this part of a segment as a separate copy, after validating its checksum."""
+    """Yields every batch in this part of a segment as a separate copy, after validating its checksum and its offsets."""
     wanted_bytes = READ_CHUNK_BYTES
+    end_offset = segment.base_offset
     while position < end_position:
         chunk = segment.read_bytes(position, min(wanted_bytes, end_position - position))
         inside = 0
         for start, header in batches(chunk):
             validate(chunk, start)
+            if header.base_offset < end_offset or header.next_offset > segment.next_offset:
+                raise CorruptRecord(f"offset {header.base_offset} is out of order")
+            end_offset = header.next_offset
             inside = start + header.size_bytes
             yield chunk[start:inside], header
         if inside == 0 and len(chunk) < wanted_bytes:

@@ -26,6 +26,7 @@ from raftkafka.protocol.fetch_codec import FetchPartitionResult
 from raftkafka.replication.partition import UNKNOWN_OFFSET, Partition
 from raftkafka.replication.refetch import Refetch, has_records, is_compacted, refetch_offset
 from raftkafka.replication.replicas import Replicas
+from raftkafka.storage.damage.lost_end import accept_end
 from raftkafka.storage.record_batch import HEADER_SIZE, batches, read_header
 from raftkafka.storage.removal import Disposal, Reason
 
@@ -57,6 +58,8 @@ def apply_fetched(replicas: Replicas, partition: Partition, result: FetchPartiti
         return _restart_log(replicas, partition, result)
     if log.damage.is_unconfirmed:
         log.damage.confirm()
+    if log.damage.expected_end_offset:
+        accept_end(log, leader_epoch=None)
     if partition.refetch is not None:
         _update_high_watermark(replicas, partition, result.high_watermark)
         _follow_log_start(replicas, partition, result.log_start_offset)
@@ -108,6 +111,8 @@ def _handle_error(replicas: Replicas, partition: Partition, result: FetchPartiti
 
 def _copy_hole(replicas: Replicas, partition: Partition, records: Buffer) -> FetchAction:
     """Continues after a hole of the leader. Its next fetch must wait for its mark, or it could join the ISR as an intact replica."""
+    if partition.log.damage.expected_end_offset:
+        accept_end(partition.log, leader_epoch=None)
     partition.log.append_hole(records)
     replicas.mark_dirty(partition)
     registration = replicas.image.partition(partition.key)

@@ -242,14 +242,14 @@ class Transitions:
         self._replicas.mark_dirty(partition)
 
     def _accept_losses(self, partition: Partition, registration: PartitionRegistration) -> None:
-        """Gives up a lost end once the partition has a leader, and a leader's holes once an operator has consented."""
+        """Makes a leader give up its lost end, and also its holes once an operator has consented."""
         log, node_id = partition.log, self._replicas.node_id
-        if log.offline_reason is not None:
+        if log.offline_reason is not None or registration.leader != node_id:
             return
         try:
-            if log.damage.expected_end_offset and registration.leader != NO_NODE:
-                accept_end(log, leader_epoch=registration.leader_epoch if registration.leader == node_id else None)
-            has_consent = registration.leader == node_id and (node_id, Mark.LOSS_ACCEPTED) in registration.marks
+            if log.damage.expected_end_offset:
+                accept_end(log, leader_epoch=registration.leader_epoch)
+            has_consent = (node_id, Mark.LOSS_ACCEPTED) in registration.marks
             if has_consent and log.damage.is_damaged and not log.damage.needs_examination:
                 offsets = ",".join(map(str, log.damage.unaccepted_holes))
                 log.damage.accept_loss()

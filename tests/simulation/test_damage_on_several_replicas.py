@@ -483,3 +483,15 @@ def test_consent_does_not_cover_the_holes_of_a_follower_that_leads_later() -> No
     cluster.elect_uncleanly()
     cluster.world.run_for(3_000)
     assert cluster.partition.leader == 2 and cluster.log(2).damage.is_damaged
+
+
+def test_follower_remembers_its_lost_end_until_a_leader_responds() -> None:
+    """The metadata names a dead leader until its session expires."""
+    cluster = DamagedCluster((1, 2))
+    cluster.kill(NODES)
+    DAMAGES["last batch removed"](cluster.machine(2).disk)
+    cluster.start(2, 3, run_ms=6_000)
+    assert cluster.log(2).damage.expected_end_offset == len(VALUES)
+    cluster.start(1)
+    assert_replicas_have(cluster, VALUES)
+    assert cluster.log(2).damage.expected_end_offset == 0

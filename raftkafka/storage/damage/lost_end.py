@@ -1,10 +1,11 @@
-"""Continues a log that has lost its last records, once its partition has a leader again.
+"""Continues a log that has lost its last records, once it leads or a leader has responded to its fetch.
 
 Until then, the transaction index keeps the entries of the abort markers that were among those records.
 """
 
 from __future__ import annotations
 
+from raftkafka.base.errors import ApiError, DiskError, ErrorCode
 from raftkafka.storage.damage.markers import marker_of
 from raftkafka.storage.index import AbortedTransaction
 from raftkafka.storage.partition_log import PartitionLog
@@ -19,13 +20,17 @@ def lost_aborts(log: PartitionLog) -> list[AbortedTransaction]:
 
 
 def accept_end(log: PartitionLog, *, leader_epoch: int | None) -> None:
-    """Forgets the lost records. Raises `ApiError` or `DiskError`.
+    """Forgets the lost records. Raises `ApiError`.
 
     A leader appends the lost abort markers again, because the producer's next commit would otherwise commit the aborted records.
     `leader_epoch` is None if another replica leads, from which this log gets the markers.
     """
     aborts = lost_aborts(log)
-    log.segments.active.transaction_index.truncate_to(log.log_end_offset)
+    try:
+        log.segments.active.transaction_index.truncate_to(log.log_end_offset)
+    except DiskError as error:
+        log.failed(error)
+        raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, str(error)) from error
     log.damage.expected_end_offset = 0
     log.bounds_row.write(log.bounds)
     if leader_epoch is None:

@@ -38,7 +38,7 @@ class LogDamage:
         self.needs_examination = False
         """Whether a read has found corrupt data, so that the log may have other holes than these."""
         self.expected_end_offset = 0
-        """If the log has lost its last records, the offset at which it had ended. It is 0 again once the partition has a leader."""
+        """If the log has lost its last records, the offset at which it had ended. It is 0 again once the log continues."""
         self.is_unconfirmed = False
         """Whether the files are not those that this broker wrote, and the log has neither led nor matched a leader's log since."""
         self.is_restored = False

@@ -168,7 +168,7 @@ def _after_retention(layout: Case, rng: random.Random) -> Case:
     put_back = [Damage(node_id=node_id, operation=Operation.PUT_BACK, place=Place.PARTITION) for node_id in restored]
     damages = _partition_damages(layout, rng) if rng.random() < 0.5 else []
     steps = [*_history(layout, rng, ()), Backup(), Action.EXPIRE, *_writes(rng), *_stops(restored, rng), *put_back, *_starts(restored, rng)]
-    return _case(layout, [*steps, Action.WAIT_UNTIL_HEALTHY, *_outage(layout, rng, damages)] if damages else steps)
+    return _case(layout, [*_without_power_failures(steps), Action.WAIT_UNTIL_HEALTHY, *_outage(layout, rng, damages)] if damages else steps)
 
 
 def _after_stray_log(layout: Case, rng: random.Random) -> Case:

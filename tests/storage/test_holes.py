@@ -622,3 +622,54 @@ def test_segment_that_was_moved_away_and_does_not_come_back_is_damage() -> None:
     world.disk.replace_file(first, data)
     world.restart()
     assert world.log.damage.is_damaged
+
+
+def test_commit_marker_whose_control_flag_is_corrupt_still_ends_its_transaction() -> None:
+    world = LogWorld(ONE_SEGMENT)
+    path, position = place_of(world, write_transaction(world, b"committed", ControlType.COMMIT, sequence=0))
+    write_transaction(world, b"aborted", ControlType.ABORT, sequence=1)
+    stop(world, "killed")
+    world.disk.overwrite_externally(path, position + 22, b"\x10")  # Only the flag of a transactional batch remains.
+    world.restart()
+    assert world.give_up_holes() == [(2, 3)]
+    assert read_committed(world) == [b"committed"]
+
+
+@pytest.mark.parametrize(
+    ("offset", "is_header_intact", "starts"),
+    [(10, True, [0, 10, 20]), (9, True, [0, 10, 20]), (10, False, [0, 10, 20]), (9, False, [0, 9, 20]), (15, False, [0, 10, 20])],
+)
+def test_hole_between_unrecorded_leader_epochs_never_extends_the_earlier_one(
+    offset: int, is_header_intact: bool, starts: list[int]
+) -> None:
+    """A follower would otherwise keep its diverging records of that epoch."""
+    world = filled(ONE_SEGMENT)
+    path, position = place_of(world, offset)
+    stop(world, "killed")
+    world.disk.delete(f"{DIRECTORY}/leader-epoch-checkpoint")
+    world.disk.overwrite_externally(path, position + (HEADER_SIZE if is_header_intact else 0), bytes(range(100, 108)))
+    world.restart()
+    assert world.log.epochs.entries == list(enumerate(starts))
+
+
+def test_last_batch_keeps_its_leader_epoch_if_its_checksum_is_wrong() -> None:
+    world = filled(ONE_SEGMENT)
+    world.append(b"last", epoch=5)
+    path, position = place_of(world, len(VALUES))
+    stop(world, "killed")
+    world.disk.flip_bit(path, position + HEADER_SIZE + 8)
+    world.restart()
+    assert world.log.epochs.entries[-1] == (5, len(VALUES))
+
+
+@pytest.mark.parametrize("change", [-1, 1, 100])
+def test_cleaner_leaves_a_log_alone_whose_base_offsets_are_out_of_order(change: int) -> None:
+    world = CompactWorld()
+    for value in VALUES:
+        world.append((b"key", value))
+    offset = world.log.segments[0].next_offset - 1
+    path, position = place_of(world, offset)
+    size_bytes = world.log.size_bytes
+    world.disk.overwrite_externally(path, position, struct.pack(">q", offset + change))
+    world.clean()
+    assert world.log.size_bytes == size_bytes and world.log.damage.needs_scan

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import attrs
 
-from raftkafka.storage.record_batch import BatchHeader
+from raftkafka.storage.record_batch import NO_SEQUENCE, BatchHeader
 
 
 @attrs.frozen(kw_only=True)
@@ -29,4 +29,9 @@ class Hole:
 
     @property
     def may_have_markers(self) -> bool:
-        return not self.headers or any(header.is_control for header in self.headers)
+        return not self.headers or any(map(may_be_marker, self.headers))
+
+
+def may_be_marker(header: BatchHeader) -> bool:
+    """Returns whether a corrupt batch may be a transaction marker. Its control flag may be the corrupt part."""
+    return header.is_control or (header.producer_id >= 0 and header.base_sequence == NO_SEQUENCE)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Generator, Iterator, Mapping, Sequence
 
-from raftkafka.storage.damage.holes import Hole
+from raftkafka.storage.damage.holes import Hole, may_be_marker
 from raftkafka.storage.index import MAX_RELATIVE_OFFSET, AbortedTransaction
 from raftkafka.storage.leader_epochs import LeaderEpochCache
 from raftkafka.storage.producers import ProducerStates
@@ -73,7 +73,7 @@ def markers_of(hole: Hole, open_before: set[int], aborts: Sequence[AbortedTransa
     }
     uncommitted = [*producers.open_transactions(), *((entry.producer_id, entry.first_offset) for entry in aborts)]
     began_before = {producer_id for producer_id, first_offset in uncommitted if first_offset < hole.start_offset}
-    had_marker = {header.producer_id for header in hole.headers if header.is_control}
+    had_marker = {header.producer_id for header in hole.headers if may_be_marker(header)}
     committed = sorted(open_before - began_before, key=lambda producer_id: (producer_id not in had_marker, producer_id))
     free_offsets = (offset for offset in range(hole.start_offset, hole.end_offset) if offset not in markers)
     return markers | {offset: marker_of(each, ControlType.COMMIT, producers) for each, offset in zip(committed, free_offsets, strict=False)}

@@ -30,8 +30,8 @@ class Replay:
         self._known_aborts = known_aborts
         self._producers = ProducerStates()
         self._epochs = LeaderEpochCache(lambda: log.log_end_offset)
-        self._hole_epochs: list[tuple[int, int]] = []
-        """The stored epochs of the holes since the last batch, with their start offsets. The next batch may contradict them."""
+        self._passed_holes: list[Hole] = []
+        """The holes since the last batch. Their leader epochs depend on the next one."""
         self._aborts: dict[int, AbortedTransaction] = {}
         """The new entries of the transaction indexes, by the offset of their markers."""
         self._proved_from_offset = 0
@@ -59,7 +59,7 @@ class Replay:
             if entry.last_offset >= intact_end_offset:
                 self._aborts[entry.last_offset] = _merged(entry, self._aborts.get(entry.last_offset))
         self._replace_indexes()
-        self._assign_hole_epochs(max_epoch=log.epochs.latest_epoch)
+        self._assign_hole_epochs(next_epoch=None)
         log.epochs.clear()
         log.epochs.extend(self._epochs.entries)
         log.epochs.truncate_from_start(log.log_start_offset)
@@ -78,14 +78,14 @@ class Replay:
     def _replaying_segment(self, segment: LogSegment) -> Generator[int, None, None]:
         for count, item in enumerate(segment.walk_with_holes(), 1):
             if isinstance(item, Hole):
-                self._note_epochs_of(item)
+                self._passed_holes.append(item)
                 replay_hole(self._producers, item, self._known_aborts)
                 if item.may_have_markers and item.start_offset < item.end_offset:
                     self._proved_from_offset = item.end_offset
                 continue
             position, header = item
-            if self._hole_epochs:
-                self._assign_hole_epochs(max_epoch=header.partition_leader_epoch)
+            if self._passed_holes:
+                self._assign_hole_epochs(next_epoch=header.partition_leader_epoch)
             if header.partition_leader_epoch != self._epochs.latest_epoch:
                 self._epochs.assign(header.partition_leader_epoch, header.base_offset)
             entry = replay_batch(self._producers, segment, position, header)
@@ -94,16 +94,30 @@ class Replay:
             if count % BATCHES_PER_STEP == 0:
                 yield BATCHES_PER_STEP * WALK_US
 
-    def _note_epochs_of(self, hole: Hole) -> None:
-        known_epochs = self._log.epochs
-        starts = [hole.start_offset, *(start for _, start in known_epochs.entries if hole.start_offset < start)]
-        self._hole_epochs += [(known_epochs.epoch_at(start), start) for start in starts if start < hole.end_offset]
+    def _assign_hole_epochs(self, *, next_epoch: int | None) -> None:
+        """Assigns the epochs of the holes before a batch of `next_epoch`, or of those at the end of the log."""
+        for hole in self._passed_holes:
+            for epoch, start_offset in self._epochs_of(hole, next_epoch):
+                if epoch > self._epochs.latest_epoch and start_offset < hole.end_offset:
+                    self._epochs.assign(epoch, start_offset)
+        self._passed_holes = []
 
-    def _assign_hole_epochs(self, *, max_epoch: int) -> None:
-        for epoch, start_offset in self._hole_epochs:
-            if self._epochs.latest_epoch < epoch <= max_epoch:
-                self._epochs.assign(epoch, start_offset)
-        self._hole_epochs = []
+    def _epochs_of(self, hole: Hole, next_epoch: int | None) -> list[tuple[int, int]]:
+        """Returns the epochs of a hole with their start offsets, from the first source that agrees with the batches around it.
+
+        The checkpoint file may be corrupt, and lacks the epochs that began after the last flush. Without any source, the hole gets the
+        later epoch. A follower then sets its records of the earlier one aside, because they may have diverged.
+        """
+        stored = self._log.epochs
+        starts = [hole.start_offset, *(start for _, start in stored.entries if hole.start_offset < start < hole.end_offset)]
+        from_file = [(stored.epoch_at(start), start) for start in starts]
+        from_headers = [(header.partition_leader_epoch, header.base_offset) for header in hole.headers]
+        if next_epoch is None:
+            return from_headers or from_file
+        for entries in (from_file if stored.latest_epoch >= next_epoch else [], from_headers):
+            if entries and all(self._epochs.latest_epoch <= epoch <= next_epoch for epoch, _ in entries):
+                return entries
+        return [(next_epoch, hole.start_offset)]
 
     def _replace_indexes(self) -> None:
         """Gives each entry to the segment of its marker. The active segment also gets those beyond the end (`lost_end.py`)."""

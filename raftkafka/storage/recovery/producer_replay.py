@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterable
 
-from raftkafka.storage.damage.holes import Hole
+from raftkafka.storage.damage.holes import Hole, may_be_marker
 from raftkafka.storage.index import AbortedTransaction
 from raftkafka.storage.producers import ProducerStates
 from raftkafka.storage.record_batch import CONTROL_FLAG, BatchHeader, read_end_transaction_marker, validate
@@ -81,7 +81,7 @@ def replay_hole(producers: ProducerStates, hole: Hole, aborts: Iterable[AbortedT
     for offset, item in sorted(known.items()):
         if isinstance(item, AbortedTransaction):
             producers.end_transaction(item.producer_id, offset)
-        elif item.producer_id >= 0 and not item.is_control:
+        elif item.producer_id >= 0 and not may_be_marker(item):
             producers.appended(item, item.base_offset, offset)
 
 

@@ -17,7 +17,7 @@ from raftkafka.simulation.read_committed import committed_records
 from raftkafka.storage.bounds_file import BOUNDS_FILE
 from raftkafka.storage.damage.lost_end import accept_end
 from raftkafka.storage.index import decode_aborted
-from raftkafka.storage.record_batch import HEADER_SIZE, ControlType, batches
+from raftkafka.storage.record_batch import HEADER_SIZE, ControlType, Record, batches, build_batch
 from raftkafka.storage.recovery.consistency import Expectation
 from raftkafka.storage.recovery.log_recovery import opening_log
 from raftkafka.storage.removal import Reason
@@ -673,3 +673,14 @@ def test_cleaner_leaves_a_log_alone_whose_base_offsets_are_out_of_order(change: 
     world.disk.overwrite_externally(path, position, struct.pack(">q", offset + change))
     world.clean()
     assert world.log.size_bytes == size_bytes and world.log.damage.needs_scan
+
+
+def test_batch_inside_a_record_does_not_replace_that_record_when_its_header_is_lost() -> None:
+    world = LogWorld(ONE_SEGMENT)
+    for offset in range(3):
+        world.append(bytes(build_batch([Record(0, 1, None, b"archived")], base_offset=offset, leader_epoch=0)))
+    path, position = place_of(world, 1)
+    stop(world, "killed")
+    world.disk.overwrite_externally(path, position, bytes(HEADER_SIZE))
+    world.restart()
+    assert world.give_up_holes() == [(1, 2)]

@@ -114,12 +114,15 @@ class SegmentScanner:
         if self._known_epochs is not None and not self._known_epochs.agrees_with(epoch, header.last_offset):
             return False
         skips_offsets = header.base_offset > content.end_offset
-        if not skips_offsets and epoch == content.last_epoch:
+        is_after_hole = position > content.end_position
+        if not skips_offsets and not is_after_hole and epoch == content.last_epoch:
             return True
         end_position = position + header.size_bytes
-        following = self._following if end_position == self._segment.size_bytes else self._header_at(end_position)
+        is_last = end_position == self._segment.size_bytes
+        following = self._following if is_last else self._header_at(end_position)
         if following is None:
-            is_after_hole = position > content.end_position
+            if is_after_hole and not skips_offsets and not is_last:
+                return False  # The bytes around this batch are in the place of no other, so it is the value of a record.
             has_valid_offset = not skips_offsets or is_within_segment or is_after_hole or self._may_have_gaps
             return has_valid_offset and epoch >= content.last_epoch
         has_high_offset = skips_offsets and content.end_offset < following.base_offset < header.next_offset

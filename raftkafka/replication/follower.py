@@ -24,7 +24,7 @@ from raftkafka.base.rules import Rule
 from raftkafka.metadata.damage_marks import Mark
 from raftkafka.protocol.fetch_codec import FetchPartitionResult
 from raftkafka.replication.partition import UNKNOWN_OFFSET, Partition
-from raftkafka.replication.refetch import Refetch, has_records, is_compacted, refetch_offset
+from raftkafka.replication.refetch import Refetch, deleted_end_offset_of, has_records, is_compacted, refetch_offset
 from raftkafka.replication.replicas import Replicas
 from raftkafka.storage.damage.lost_end import accept_end
 from raftkafka.storage.record_batch import HEADER_SIZE, batches, read_header
@@ -133,12 +133,6 @@ def _follow_log_start(replicas: Replicas, partition: Partition, offset: int) -> 
     return has_moved
 
 
-def _deleted_end_offset(result: FetchPartitionResult) -> int:
-    """Returns the leader's `deleted_end_offset`. A leader of an earlier release sends only its log start offset."""
-    is_out_of_range = result.error_code == ErrorCode.OFFSET_OUT_OF_RANGE
-    return result.last_stable_offset if is_out_of_range and result.last_stable_offset >= 0 else result.log_start_offset
-
-
 def _begin_showing(partition: Partition) -> FetchAction:
     """Makes the next fetches of a damaged follower request the records that it will remove."""
     if partition.log.damage.is_damaged:
@@ -156,15 +150,10 @@ def _continue_refetch(replicas: Replicas, partition: Partition, refetch: Refetch
         return _begin_showing(partition)
     if log.damage.needs_examination:
         return FetchAction.RETRY
-    offset = refetch.next_offset
-    if result.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
-        refetch.next_offset = log.log_start_offset  # After the truncation, the log would restart and lose its first records too.
-        refetch.skip_to(log, _deleted_end_offset(result), is_expected=not log.damage.is_restored)
-        refetch.skip_to(log, result.log_start_offset, is_expected=False)
-    elif result.error_code:
+    if result.error_code and result.error_code != ErrorCode.OFFSET_OUT_OF_RANGE:
         return _handle_error(replicas, partition, result)
-    for buffer in result.records:
-        refetch.verify(log, buffer)
+    offset = refetch.next_offset
+    refetch.advance(log, result)
     if refetch.next_offset < log.log_end_offset:
         return FetchAction.MOVED if refetch.next_offset > offset else FetchAction.RETRY
     registration = replicas.image.partition(partition.key)
@@ -185,7 +174,7 @@ def _restart_log(replicas: Replicas, partition: Partition, result: FetchPartitio
 
     Used when the leader no longer has the next records and no epoch shows where the logs diverge.
     """
-    start_offset, deleted_end_offset = result.log_start_offset, _deleted_end_offset(result)
+    start_offset, deleted_end_offset = result.log_start_offset, deleted_end_offset_of(result)
     if start_offset < 0:
         return FetchAction.RETRY
     log = partition.log

@@ -13,9 +13,10 @@ from __future__ import annotations
 import attrs
 
 from raftkafka.base.disk import Buffer
-from raftkafka.base.errors import CorruptRecord
+from raftkafka.base.errors import CorruptRecord, ErrorCode
 from raftkafka.base.ids import NodeId
 from raftkafka.metadata.topics import PartitionRegistration
+from raftkafka.protocol.fetch_codec import FetchPartitionResult
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import NO_TIMESTAMP, BatchHeader, batches, crc_matches
 
@@ -40,7 +41,16 @@ class Refetch:
     def fetch_offset(self, log: PartitionLog) -> int:
         return self.next_offset if self.has_begun else log.log_end_offset
 
-    def verify(self, log: PartitionLog, records: Buffer) -> None:
+    def advance(self, log: PartitionLog, result: FetchPartitionResult) -> None:
+        """Advances past what the leader has sent, or past the offsets before its log start offset. Raises `CorruptRecord`."""
+        if result.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
+            self.next_offset = log.log_start_offset  # After the truncation, the log would restart and lose its first records too.
+            self._skip_to(log, deleted_end_offset_of(result), is_expected=not log.damage.is_restored)
+            self._skip_to(log, result.log_start_offset, is_expected=False)
+        for records in result.records:
+            self._verify(log, records)
+
+    def _verify(self, log: PartitionLog, records: Buffer) -> None:
         """Advances past the fetched batches. Raises `CorruptRecord` at a corrupt one."""
         for position, header in batches(records):
             if not crc_matches(records, header, position):
@@ -48,18 +58,24 @@ class Refetch:
             if header.base_offset < log.log_end_offset and not self.last_epoch <= header.partition_leader_epoch <= log.latest_epoch():
                 raise CorruptRecord(f"the batch at offset {header.base_offset} has leader epoch {header.partition_leader_epoch}")
             self.last_epoch = header.partition_leader_epoch
-            self.skip_to(log, header.base_offset, is_expected=is_compacted(log))
+            self._skip_to(log, header.base_offset, is_expected=is_compacted(log))
             if not has_records(header):
                 covers_hole = header.max_timestamp == NO_TIMESTAMP  # An empty batch of the cleaner keeps its timestamp.
-                self.skip_to(log, header.next_offset, is_expected=is_compacted(log) and not covers_hole)
+                self._skip_to(log, header.next_offset, is_expected=is_compacted(log) and not covers_hole)
             self.next_offset = max(self.next_offset, header.next_offset)
 
-    def skip_to(self, log: PartitionLog, offset: int, *, is_expected: bool) -> None:
+    def _skip_to(self, log: PartitionLog, offset: int, *, is_expected: bool) -> None:
         """Advances past offsets for which the leader has no records."""
         if offset > self.next_offset:
             if not is_expected and _can_read_records(log, start_offset=self.next_offset, end_offset=offset):
                 self.leader_lacks_records = True
             self.next_offset = offset
+
+
+def deleted_end_offset_of(result: FetchPartitionResult) -> int:
+    """Returns the leader's `deleted_end_offset`. A leader of an earlier release sends only its log start offset."""
+    is_out_of_range = result.error_code == ErrorCode.OFFSET_OUT_OF_RANGE
+    return result.last_stable_offset if is_out_of_range and result.last_stable_offset >= 0 else result.log_start_offset
 
 
 def _can_read_records(log: PartitionLog, *, start_offset: int, end_offset: int) -> bool:
@@ -78,6 +94,7 @@ def _can_read_records(log: PartitionLog, *, start_offset: int, end_offset: int) 
 
 
 def has_records(header: BatchHeader) -> bool:
+    """Returns whether a batch has records of a producer."""
     return header.record_count > 0 and not header.is_control
 
 

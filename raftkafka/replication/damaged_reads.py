@@ -1,7 +1,7 @@
 """Decides what a reader gets at a hole of a damaged log (`storage/damage/`).
 
-While an intact replica may be available, the reader gets the retriable KAFKA_STORAGE_ERROR, and then reads from that replica. Otherwise a
-consumer gets what Apache Kafka serves from the same files:
+While an intact replica may be available, a reader at or before a hole gets the retriable KAFKA_STORAGE_ERROR, and then reads from that
+replica. Otherwise a consumer gets what Apache Kafka serves from the same files:
 
 | the batches of the hole | what a consumer gets |
 | --- | --- |
@@ -33,13 +33,25 @@ def unaccepted_hole_at(partition: Partition, offset: int) -> Hole | None:
     return None if hole is None or damage.is_accepted(hole) else hole
 
 
+def require_no_wait(replicas: Replicas, partition: Partition, offset: int) -> None:
+    """Raises KAFKA_STORAGE_ERROR if a hole ends after `offset`, and an intact replica may be available.
+
+    The hole may have the marker that aborts an earlier record, or the record that a lookup by timestamp should find.
+    """
+    hole = next((hole for hole in partition.log.damage.unaccepted_holes if offset < hole.end_offset), None)
+    if hole is not None and not serves_holes(replicas, partition):
+        raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"{partition} cannot read the offsets {hole}")
+
+
 def read_for_consumer(
     replicas: Replicas, partition: Partition, offset: int, *, end_offset: int, max_bytes: int, at_least_one_batch: bool = True
 ) -> LogRead:
     """Like `PartitionLog.read`, but also reads in a hole if no intact replica is available."""
     log = partition.log
+    if offset < end_offset:
+        require_no_wait(replicas, partition, offset)
     hole = unaccepted_hole_at(partition, offset)
-    if hole is None or offset >= end_offset or not serves_holes(replicas, partition):
+    if hole is None or offset >= end_offset:
         return log.read(offset, max_bytes=max_bytes, end_offset=end_offset, at_least_one_batch=at_least_one_batch)
     if hole.is_missing:
         return log.read_empty(hole, offset, end_offset=end_offset)
@@ -64,7 +76,7 @@ def describe_hole(replicas: Replicas, partition: Partition, offset: int, result:
     hole = unaccepted_hole_at(partition, offset)
     if hole is None or partition.log.damage.needs_examination or not _is_marked_in_isr(replicas, partition):
         return False
-    read = partition.log.read_empty(hole, offset, end_offset=hole.end_offset)
+    read = partition.log.read_empty(hole, follower_read_offset(partition.log, offset), end_offset=hole.end_offset)
     result.error_code = int(ErrorCode.CORRUPT_MESSAGE)
     result.records = read.records
     result.records_size = read.size_bytes

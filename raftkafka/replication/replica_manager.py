@@ -28,7 +28,7 @@ from raftkafka.metadata.control_messages import AlterPartitionReply
 from raftkafka.metadata.image import MetadataDelta, MetadataImage
 from raftkafka.protocol.fetch_codec import FetchRequestData, FetchResponseData
 from raftkafka.replication.acknowledgements import Acknowledgements
-from raftkafka.replication.damaged_reads import read_for_consumer, read_for_coordinator, serves_holes
+from raftkafka.replication.damaged_reads import read_for_consumer, read_for_coordinator, require_no_wait, serves_holes
 from raftkafka.replication.delete_records import DeleteDone, DeleteRecordsService
 from raftkafka.replication.fetch_context import FetchSessions
 from raftkafka.replication.fetch_service import FetchService
@@ -279,6 +279,8 @@ class ReplicaManager:
         """Serves ListOffsets. A client (`replica_id` below 0) sees only committed offsets."""
         partition = self._replicas.find(key)
         partition.check_leader_epoch(current_leader_epoch)
+        if timestamp >= 0 and partition.leader is not None:
+            require_no_wait(self._replicas, partition, partition.log.log_start_offset)
         unsafe_ignore_lag = self._replicas.unsafe_skips(Rule.LATEST_AFTER_CATCH_UP)
         return list_offset(
             partition, timestamp, isolation_level=isolation_level, from_client=replica_id < 0, unsafe_ignore_lag=unsafe_ignore_lag

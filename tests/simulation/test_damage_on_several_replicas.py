@@ -495,3 +495,17 @@ def test_follower_remembers_its_lost_end_until_a_leader_responds() -> None:
     cluster.start(1)
     assert_replicas_have(cluster, VALUES)
     assert cluster.log(2).damage.expected_end_offset == 0
+
+
+def test_consumer_waits_before_a_hole_while_an_intact_replica_may_return() -> None:
+    """The hole may have the marker that aborts an earlier record, or the timestamp that a lookup requests."""
+    cluster = with_stale_follower()
+    DAMAGES["middle segment removed"](cluster.machine(1).disk)
+    cluster.start(1, run_ms=2_000)
+    replicas = cluster.components(1).replicas
+    partition = replicas.led_partition(cluster.key)
+    with pytest.raises(ApiError, match="cannot read"):
+        replicas.read_led(partition, 0, end_offset=1, max_bytes=1 << 20)
+    with pytest.raises(ApiError, match="cannot read"):
+        replicas.list_offsets(cluster.key, 1_000, current_leader_epoch=-1, isolation_level=0, replica_id=-1)
+    assert cluster.consumed(start_offset=8) == [*VALUES[8:], b"new"]

@@ -32,11 +32,11 @@ from raftkafka.decisions.table import STANDARD_DECISIONS
 from raftkafka.storage import producer_snapshots
 from raftkafka.storage.batches.replicated import Portion, portions
 from raftkafka.storage.batches.validation import checked_batch, read_produced_batch
-from raftkafka.storage.bounds_file import BoundsRow, LogBounds
+from raftkafka.storage.bounds_file import UNKNOWN_OFFSET, BoundsRow, LogBounds
 from raftkafka.storage.checkpoints import GENERATION_FILE, LEADER_EPOCH_FILE, OFFSET_GAPS_FILE, PARTITION_METADATA_FILE
 from raftkafka.storage.cleaner import swap as cleaner_swap
 from raftkafka.storage.damage.holes import Hole
-from raftkafka.storage.damage.markers import covering_batches, markers_of
+from raftkafka.storage.damage.markers import covering_batches, end_deleted_transactions, markers_of
 from raftkafka.storage.damage.state import LogDamage
 from raftkafka.storage.flushing import FlushPlan, FlushState
 from raftkafka.storage.index import MAX_RELATIVE_OFFSET, OFFSET_ENTRY_BYTES, AbortedTransaction
@@ -119,6 +119,8 @@ class PartitionLog:
         self.offline_reason: str | None = None
         self.is_corrupt = False
         """Whether the log is offline because a change found invalid data, rather than because of a disk error or a shutdown."""
+        self.knows_files = True
+        """False for the offline placeholder of a log that failed to open."""
         self.bounds_row = BoundsRow()
         self.has_gaps = disk.exists(f"{directory}/{OFFSET_GAPS_FILE}")
         """Whether the log may have offset gaps, because it or a leader's log was compacted."""
@@ -248,7 +250,7 @@ class PartitionLog:
             sealed_end_offset=sealed_end_offset,
             sealed_bytes=sealed_bytes,
             index_checksum=self._segments.index_checksum(self.log_start_offset),
-            first_file_offset=oldest.base_offset,
+            first_file_offset=oldest.base_offset if self.knows_files else UNKNOWN_OFFSET,
         )
 
     @property
@@ -359,7 +361,10 @@ class PartitionLog:
         return AppendResult(first_offset, self.log_end_offset - 1, NO_TIME, False, size_bytes, self.log_start_offset)
 
     def append_hole(self, records: Buffer) -> None:
-        """Continues the log after a hole of the leader, which is then a hole here too. `records` come from the leader's `read_empty`."""
+        """Continues the log after a hole of the leader, which is then a hole here too. `records` come from the leader's `read_empty`.
+
+        They cover the leader's whole hole, of which this log may have the beginning.
+        """
         self._check_online()
         self.roll()
         missing = self._segments.active
@@ -367,7 +372,7 @@ class PartitionLog:
         self.damage.open_before = {**self.damage.open_before, self.log_end_offset: open_before}
         with _OfflineOnFailure(self):
             missing.create_file()  # If this is the first segment, the log would otherwise seem to start later.
-            found = list(batches(records))
+            found = self._skip_known_part(records)
             self._note_replicated(records, found)
             end_offset = found[-1][1].next_offset
             missing.reindex([], [Hole(start_offset=self.log_end_offset, end_offset=end_offset)], end_offset=end_offset)
@@ -375,6 +380,16 @@ class PartitionLog:
             self._roll_at(end_offset)
             self._segments.active.create_file()
         self._update_holes()
+
+    def _skip_known_part(self, records: Buffer) -> list[tuple[int, BatchHeader]]:
+        """Returns the batches of a hole that are beyond this log. The markers among the others still end transactions from before it."""
+        found = list(batches(records))
+        hole_start_offset = found[0][1].base_offset
+        older = {producer_id for producer_id, first_offset in self.producers.open_transactions() if first_offset < hole_start_offset}
+        for _, header in found:
+            if header.is_control and header.base_offset < self.log_end_offset and header.producer_id in older:
+                self.producers.end_transaction(header.producer_id, self.log_end_offset)
+        return [(position, header) for position, header in found if header.next_offset > self.log_end_offset]
 
     def roll(self) -> None:
         """Starts a new segment, unless the active segment is empty."""
@@ -422,7 +437,9 @@ class PartitionLog:
                     raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"{self.topic}-{self.partition} cannot read the offsets {hole}")
                 return self.read_empty(hole, start_offset, end_offset=end)
         try:
-            data, next_offset = segment.read(start_offset, end_offset=end, max_bytes=max_bytes, at_least_one_batch=at_least_one_batch)
+            data, next_offset = segment.read(
+                start_offset, self.epochs, end_offset=end, max_bytes=max_bytes, at_least_one_batch=at_least_one_batch
+            )
         except (DiskError, CorruptRecord):  # Entering the context only here saves three calls per fetch.
             with _DamagedOnFailure(self):
                 raise
@@ -608,6 +625,7 @@ class PartitionLog:
     def _update_holes(self) -> None:
         with _OfflineOnFailure(self):
             self.damage.update(start_offset=self.log_start_offset, end_offset=self.log_end_offset)
+        end_deleted_transactions(self._segments, self.producers, self.log_start_offset)
 
     def _lower_recovery_point(self, offset: int) -> None:
         """Lowers the recovery point before a truncation. Otherwise recovery would trust rewritten data that is not durable.
@@ -741,6 +759,7 @@ class PartitionLog:
             rebuild_index_from=rebuild_index_from,
             write_snapshot=self._write_snapshot,
         )
+        end_deleted_transactions(self._segments, self.producers, self.log_start_offset)
 
     def _write_snapshot(self, end_offset: int) -> None:
         producer_snapshots.write(self._disk, self.directory, self.producers, end_offset)

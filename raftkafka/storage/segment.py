@@ -168,9 +168,11 @@ class LogSegment:
         self.next_offset = last_offset + 1
         self._remember(last_offset + 1, position)
 
-    def read(self, start_offset: int, *, end_offset: int, max_bytes: int, at_least_one_batch: bool) -> SegmentRead:
+    def read(
+        self, start_offset: int, epochs: LeaderEpochCache, *, end_offset: int, max_bytes: int, at_least_one_batch: bool
+    ) -> SegmentRead:
         """Reads batches from the one that contains (or follows) `start_offset` up to but excluding the one that contains `end_offset`."""
-        position, _ = self._locate(start_offset)
+        position, base_offset = self._locate(start_offset)
         limit, next_offset = (self.size_bytes, self.next_offset) if end_offset >= self.next_offset else self._locate(end_offset)
         for hole in self.holes:
             if hole.position == position and hole.end_offset <= start_offset:
@@ -191,7 +193,7 @@ class LogSegment:
             if len(data) < HEADER_SIZE or data[_MAGIC_POSITION] != MAGIC:
                 raise CorruptRecord(f"{self.log_path}: no batch at position {position}")
             if position < self._unverified_end:
-                self._verify_loaded(data, position, next_offset)
+                self._verify_loaded(data, position, epochs, start_offset=base_offset)
             self._remember(next_offset, position + len(data))
         return SegmentRead(data, next_offset)
 
@@ -212,6 +214,7 @@ class LogSegment:
         """
         indexed = end = self.offset_index.floor(offset - 1)
         end_offset = self.base_offset
+        start = end
         for position, header in self._headers(indexed):
             if 0 < indexed == position and header.base_offset > offset:
                 raise CorruptRecord(f"{self._offset_index.path}: the entry for offset {offset} leads to offset {header.base_offset}")
@@ -219,14 +222,23 @@ class LogSegment:
                 raise CorruptRecord(f"{self.log_path} at position {position}: offset {header.base_offset} is out of order")
             end_offset = header.next_offset
             if end_offset > offset:
+                if header.base_offset > offset:
+                    self._verify_before_gap(start, end)
                 return position, header
-            end = position + header.batch_length + LENGTH_OVERHEAD
+            start, end = position, position + header.batch_length + LENGTH_OVERHEAD
         for hole in self.holes:
             if hole.position == end:
                 end = hole.end_position
         if end != self.size_bytes or 0 < indexed == end:
             raise CorruptRecord(f"{self.log_path}: the search for offset {offset} ends at position {end} of {self.size_bytes}")
+        if offset < self.next_offset:
+            self._verify_before_gap(start, end)
         return end, None
+
+    def _verify_before_gap(self, position: int, end_position: int) -> None:
+        """Raises `CorruptRecord` if the batch between these positions is corrupt. A wrong length or record count would look like a gap."""
+        if position < end_position <= self._unverified_end:
+            validate(self._read(position, end_position - position))
 
     def verify_batch(self, offset: int, epochs: LeaderEpochCache, *, may_have_gaps: bool) -> None:
         """Raises `CorruptRecord` unless the batch that a read at `offset` returns first is intact, and has that offset and its epoch."""
@@ -516,17 +528,23 @@ class LogSegment:
             raise CorruptRecord(f"{self.log_path}: the file ends within the batch at position {position}")
         return batch, header.next_offset
 
-    def _verify_loaded(self, data: Buffer, position: int, next_offset: int) -> None:
-        """Raises `CorruptRecord` unless the batches that were read at `position` are intact, in order, and end by `next_offset`."""
+    def _verify_loaded(self, data: Buffer, position: int, epochs: LeaderEpochCache, *, start_offset: int) -> None:
+        """Raises `CorruptRecord` unless the batches that were read at `position` are intact.
+
+        No checksum covers their offsets and epochs. They must be in order between `start_offset` and the next batch, and match `epochs`.
+        """
         end = position + len(data)
         if end <= self._unverified_start:
             return
-        inside, end_offset = 0, self.base_offset
+        next_offset = self._header_at(end).base_offset if end < self.size_bytes else self.next_offset
+        inside, end_offset = 0, start_offset
         try:
             while inside < len(data):
                 header = validate(data, inside)
                 if header.base_offset < end_offset or header.next_offset > next_offset:
                     raise CorruptRecord(f"offset {header.base_offset} is out of order")
+                if not epochs.agrees_with(header.partition_leader_epoch, header.last_offset):
+                    raise CorruptRecord(f"the batch at offset {header.base_offset} has leader epoch {header.partition_leader_epoch}")
                 inside, end_offset = inside + header.size_bytes, header.next_offset
         except CorruptRecord as error:
             raise CorruptRecord(f"{self.log_path} at position {position + inside}: {error}") from None

@@ -61,6 +61,21 @@ def finding_open_transactions(segments: SegmentList) -> Generator[int, None, dic
     return found
 
 
+def end_deleted_transactions(segments: SegmentList, producers: ProducerStates, log_start_offset: int) -> None:
+    """Ends the open transactions that have no batch after a hole below the log start offset.
+
+    Their markers may be in that hole, which no repair fetches again. Their outcomes do not matter, because all their records are deleted.
+    """
+    if not (open_transactions := producers.open_transactions()):
+        return
+    passed = (hole for segment in segments for hole in segment.holes if hole.end_offset <= log_start_offset and hole.may_have_markers)
+    end_offset = max((hole.end_offset for hole in passed), default=0)
+    for producer_id, first_offset in open_transactions:
+        entry = producers.get(producer_id)
+        if entry is not None and max([first_offset, *(batch.last_offset for batch in entry.batches)]) < end_offset:
+            producers.end_transaction(producer_id, max(end_offset - 1, producers.last_change_offset))
+
+
 def markers_of(hole: Hole, open_before: set[int], aborts: Sequence[AbortedTransaction], producers: ProducerStates) -> dict[int, bytes]:
     """Returns the markers of a hole by offset. `aborts` are the entries of the transaction indexes that overlap the hole.
 

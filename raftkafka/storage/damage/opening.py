@@ -17,6 +17,7 @@ from raftkafka.storage.checkpoints import OFFSET_GAPS_FILE
 from raftkafka.storage.damage.examination import SEGMENT_US, apply_scan
 from raftkafka.storage.damage.holes import Hole
 from raftkafka.storage.damage.scan import SegmentScanner, first_header
+from raftkafka.storage.leader_epochs import LeaderEpochCache
 from raftkafka.storage.record_batch import NO_EPOCH
 from raftkafka.storage.recovery.consistency import Expectation
 from raftkafka.storage.removal import Reason, StrayLog, remove_segment, truncate_file
@@ -24,7 +25,10 @@ from raftkafka.storage.segment import LogSegment
 
 
 class DamagedSegments:
-    """Scans the segments of a log at startup. `segments` holds the result."""
+    """Scans the segments of a log at startup. `segments` holds the result.
+
+    `stored_epochs` are the entries of the leader epoch checkpoint, which has all epochs below `stored_end_offset`.
+    """
 
     def __init__(
         self,
@@ -34,6 +38,8 @@ class DamagedSegments:
         *,
         expected: Expectation,
         recovery_point: int,
+        stored_epochs: Sequence[tuple[int, int]],
+        stored_end_offset: int,
         index_interval_bytes: int,
         observe: Callable[[ObservedEvent], None],
         before_loss: Callable[[], None],
@@ -43,6 +49,9 @@ class DamagedSegments:
         self._directory = directory
         self._expected = expected
         self._recovery_point = recovery_point
+        self._stored_epochs = LeaderEpochCache(lambda: stored_end_offset)
+        self._stored_epochs.load(stored_epochs)
+        self._stored_end_offset = stored_end_offset
         self._index_interval_bytes = index_interval_bytes
         self._observe = observe
         self._before_loss = before_loss
@@ -72,7 +81,7 @@ class DamagedSegments:
         while True:
             segment = self.segments[-1]
             end_offset = segment.next_offset = max(self._expected.bounds.end_offset, segment.base_offset)
-            scanner = self._scanner(len(self.segments) - 1, NO_EPOCH)
+            scanner = self._scanner(len(self.segments) - 1, (yield from self._finding_epoch_before_last()))
             content = yield from scanner.scanning()
             hole = scanner.last_hole(max(end_offset, content.end_offset))
             if hole is None or hole.headers:
@@ -84,6 +93,15 @@ class DamagedSegments:
             if content.end_position or len(self.segments) == 1:
                 return
             remove_segment(self._disk, self.segments.pop(), self._stray)
+
+    def _finding_epoch_before_last(self) -> Generator[int, None, int]:
+        """Returns the epoch before the last segment if its first batch contradicts the checkpoint file, and otherwise `NO_EPOCH`."""
+        first = first_header(self.segments[-1])
+        if first is None or len(self.segments) == 1 or self._stored_epochs.agrees_with(first.partition_leader_epoch, first.last_offset):
+            return NO_EPOCH
+        self.segments[-2].next_offset = first.base_offset
+        content = yield from self._scanner(len(self.segments) - 2, NO_EPOCH).scanning()
+        return content.last_epoch
 
     def _loading_sealed(self) -> Generator[int, None, None]:
         loaded = []
@@ -142,4 +160,6 @@ class DamagedSegments:
             epoch=epoch,
             following=None if is_last else first_header(self.segments[index + 1]),
             is_open_ended=is_last,
+            stored_epochs=self._stored_epochs,
+            stored_end_offset=self._stored_end_offset,
         )

@@ -22,12 +22,16 @@ from raftkafka.storage.segment import LogSegment
 
 
 class Replay:
-    """One pass over a log whose holes are known. `known_aborts` are the entries that its transaction indexes had."""
+    """One pass over a log whose holes are known. `known_aborts` are the entries that its transaction indexes had.
 
-    def __init__(self, disk: Disk, log: PartitionLog, known_aborts: Sequence[AbortedTransaction]) -> None:
+    The log has the leader epochs of its checkpoint file, which are complete below `stored_end_offset`.
+    """
+
+    def __init__(self, disk: Disk, log: PartitionLog, known_aborts: Sequence[AbortedTransaction], *, stored_end_offset: int) -> None:
         self._disk = disk
         self._log = log
         self._known_aborts = known_aborts
+        self._stored_end_offset = stored_end_offset
         self._producers = ProducerStates()
         self._epochs = LeaderEpochCache(lambda: log.log_end_offset)
         self._passed_holes: list[Hole] = []
@@ -113,7 +117,8 @@ class Replay:
         from_file = [(stored.epoch_at(start), start) for start in starts]
         from_headers = [(header.partition_leader_epoch, header.base_offset) for header in hole.headers]
         if next_epoch is None:
-            return from_headers or from_file
+            is_recorded = hole.end_offset <= self._stored_end_offset and bool(stored.entries)
+            return from_file if is_recorded or not from_headers else from_headers
         for entries in (from_file if stored.latest_epoch >= next_epoch else [], from_headers):
             if entries and all(self._epochs.latest_epoch <= epoch <= next_epoch for epoch, _ in entries):
                 return entries

@@ -45,6 +45,7 @@ class SegmentScanner:
 
     `epoch` is the last leader epoch before the segment, and `following` the first header after it. With `is_open_ended`, the segment may
     end later than its `next_offset`. `known_epochs` are those of an open log, which are more reliable than the batches.
+    `stored_epochs` are those of a checkpoint file, which is complete below `stored_end_offset` but may be corrupt itself.
     """
 
     def __init__(
@@ -57,6 +58,8 @@ class SegmentScanner:
         following: BatchHeader | None = None,
         is_open_ended: bool = False,
         known_epochs: LeaderEpochCache | None = None,
+        stored_epochs: LeaderEpochCache | None = None,
+        stored_end_offset: int = 0,
     ) -> None:
         self._segment = segment
         self._may_have_gaps = may_have_gaps
@@ -64,6 +67,8 @@ class SegmentScanner:
         self._following = following
         self._is_open_ended = is_open_ended
         self._known_epochs = known_epochs
+        self._stored_epochs = stored_epochs
+        self._stored_end_offset = stored_end_offset
         self._content = SegmentContent(end_offset=segment.base_offset, last_epoch=epoch)
         self._chunk = b""
         self._chunk_position = 0
@@ -115,21 +120,42 @@ class SegmentScanner:
             return False
         skips_offsets = header.base_offset > content.end_offset
         is_after_hole = position > content.end_position
-        if not skips_offsets and not is_after_hole and epoch == content.last_epoch:
+        contradicts_file = not self._is_as_stored(epoch, header.last_offset)
+        if not (skips_offsets or is_after_hole or contradicts_file) and epoch == content.last_epoch:
             return True
         end_position = position + header.size_bytes
         is_last = end_position == self._segment.size_bytes
         following = self._following if is_last else self._header_at(end_position)
+        if contradicts_file and self._are_neighbours_as_stored(following):
+            return False
         if following is None:
+            if skips_offsets and content.end_offset < self._segment.next_offset < header.next_offset:
+                return False  # The batch would skip the recorded end of the log.
             if is_after_hole and not skips_offsets and not is_last:
                 return False  # The bytes around this batch are in the place of no other, so it is the value of a record.
             has_valid_offset = not skips_offsets or is_within_segment or is_after_hole or self._may_have_gaps
             return has_valid_offset and epoch >= content.last_epoch
         has_high_offset = skips_offsets and content.end_offset < following.base_offset < header.next_offset
-        has_high_epoch = max(content.last_epoch, 0) <= following.partition_leader_epoch < epoch
+        has_high_epoch = not self._is_confirmed(header) and max(content.last_epoch, 0) <= following.partition_leader_epoch < epoch
         # If the next batch confirms a lower epoch, an operator has joined the logs of two topics, and both parts are readable.
         has_low_epoch = epoch < content.last_epoch <= following.partition_leader_epoch
         return not (has_high_offset or has_high_epoch or has_low_epoch)
+
+    def _is_confirmed(self, header: BatchHeader) -> bool:
+        """Returns whether another source has the epoch of this batch too, so that a lower epoch of the next batch is the wrong one."""
+        epochs = self._known_epochs or self._stored_epochs
+        return epochs is not None and epochs.epoch_at(header.last_offset) == header.partition_leader_epoch
+
+    def _is_as_stored(self, epoch: int, offset: int) -> bool:
+        return self._stored_epochs is None or offset >= self._stored_end_offset or self._stored_epochs.agrees_with(epoch, offset)
+
+    def _are_neighbours_as_stored(self, following: BatchHeader | None) -> bool:
+        """Returns whether the batches before and after this one agree with the checkpoint file. If not, the file is the corrupt part."""
+        content = self._content
+        neighbours = [] if content.last_epoch == NO_EPOCH else [(content.last_epoch, content.end_offset - 1)]
+        if following is not None:
+            neighbours.append((following.partition_leader_epoch, following.last_offset))
+        return bool(neighbours) and all(self._is_as_stored(epoch, offset) for epoch, offset in neighbours)
 
     def _next_candidate(self, position: int) -> int:
         """Returns the next position at which a batch may begin, after invalid data at `position`."""

@@ -102,7 +102,7 @@ def opening_log(
             log = yield from opening.opening_intact(clean=clean, nothing_lost=nothing_lost)
         except CorruptRecord as error:
             observe(observed("log-rescanned", topic=topic, partition=partition, directory=directory, reason=str(error)))
-            log = yield from opening.opening_damaged()
+            log = yield from opening.opening_damaged(clean=clean)
             if log.damage.is_damaged:
                 holes = ",".join(map(str, log.damage.unaccepted_holes))
                 observe(observed("log-damaged", topic=topic, partition=partition, reason=f"the offsets {holes} cannot be read"))
@@ -163,6 +163,9 @@ class _Opening:
                 self._aborts += entries
                 self._has_saved_aborts |= name == SAVED_ABORTS_FILE and bool(entries)
         self._segments = [LogSegment(disk, directory, offset) for offset in sorted(int(stem) for stem in stems if stem.isdigit())]
+        if not self._segments and any(name.endswith(producer_snapshots.SUFFIX) for name in names):
+            producer_snapshots.delete_after(disk, directory, self.log_start_offset)  # New records will get the same offsets.
+            recovery_checkpoint.remove(disk, directory)
         self._is_restored = RESTORED_FILE in names
         self._handle_old_segments()
         self._epochs = _read_epochs(disk, directory) if LEADER_EPOCH_FILE in names else None
@@ -228,16 +231,19 @@ class _Opening:
             log.mark_clean()
         return log
 
-    def opening_damaged(self) -> Generator[int, None, PartitionLog]:
+    def opening_damaged(self, *, clean: bool) -> Generator[int, None, PartitionLog]:
         """Opens a log with all its intact batches."""
         self._begin_scan()
         self.close_files()
+        stored_end_offset = self.expected.bounds.end_offset if clean else self.recovery_point
         found = DamagedSegments(
             self.disk,
             self.directory,
             [segment.base_offset for segment in self._segments if self.disk.exists(segment.log_path)],
             expected=self.expected,
             recovery_point=self.recovery_point,
+            stored_epochs=self._epochs or [],
+            stored_end_offset=stored_end_offset,
             index_interval_bytes=self.config.index_interval_bytes,
             observe=self.observe,
             before_loss=self.before_loss,
@@ -253,7 +259,7 @@ class _Opening:
         log.damage.load(start_offset=log.log_start_offset, end_offset=log.log_end_offset, deleted_end_offset=self._deleted_end_offset)
         if self.expected.may_be_torn:
             producer_snapshots.delete_after(self.disk, self.directory, log.recovery_point)
-        yield from Replay(self.disk, log, self._known_aborts(log)).replaying()
+        yield from Replay(self.disk, log, self._known_aborts(log), stored_end_offset=stored_end_offset).replaying()
         if log.segments.active.next_offset < log.log_start_offset:
             log.truncate_fully_and_start_at(log.log_start_offset, Reason.RETENTION)
         return log

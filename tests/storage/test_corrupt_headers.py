@@ -1,0 +1,68 @@
+"""No checksum covers the base offset or the leader epoch of a batch. A log must still never believe a wrong one."""
+
+from __future__ import annotations
+
+import attrs
+import pytest
+
+from raftkafka.base.errors import ApiError
+from raftkafka.storage.record_batch import LENGTH_OVERHEAD, batches
+from tests.storage.log_world import KEY, SMALL, LogWorld
+from tests.storage.test_holes import ONE_SEGMENT, VALUES, filled, place_of, stop
+
+BITS = {"base offset": [(7, bit) for bit in (0, 1, 4)], "leader epoch": [(15, bit) for bit in (0, 1, 3)]}
+"""The bytes of a header and their bits that the test flips."""
+
+
+def read_headers(world: LogWorld, start_offset: int, *, max_bytes: int) -> list[tuple[int, int]]:
+    """Returns the base offset and the leader epoch of the batches that a follower gets before a read fails."""
+    found = []
+    offset = start_offset
+    try:
+        while offset < world.log.log_end_offset:
+            read = world.log.read(offset, max_bytes=max_bytes)
+            found += [(header.base_offset, header.partition_leader_epoch) for data in read.records for _, header in batches(data)]
+            offset = read.next_offset
+    except ApiError:
+        assert world.log.damage.is_damaged or world.log.damage.needs_examination
+        return found
+    raise AssertionError(f"the reads did not notice the damage: {found}")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("has_gaps", [False, True], ids=["dense", "compacted"])
+@pytest.mark.parametrize("max_bytes", [1, 1 << 20])
+@pytest.mark.parametrize("field", BITS)
+def test_flipped_bit_in_any_header_is_found_before_a_reader_gets_that_batch(field: str, max_bytes: int, has_gaps: bool) -> None:
+    for offset in range(len(VALUES)):
+        for byte, bit in BITS[field]:
+            world = filled(attrs.evolve(SMALL, segment_bytes=1_000))
+            if has_gaps:
+                world.log.note_gaps()
+            path, position = place_of(world, offset)
+            stop(world, "stopped")
+            flipped = world.disk.read_file(path)[position + byte] ^ 1 << bit
+            world.disk.overwrite_externally(path, position + byte, bytes([flipped]))
+            world.restart()
+            if KEY in world.manager.verification.incomplete and not world.log.damage.holes:
+                assert world.values() == VALUES[:offset] == VALUES[:-1]
+                continue
+            assert read_headers(world, offset, max_bytes=max_bytes) == [], (offset, bit)
+            assert world.give_up_holes() == [(offset, offset + 1)], (offset, bit)
+            assert world.log.epochs.entries == [(0, 0), (1, 10), (2, 20)], (offset, bit)
+
+
+@pytest.mark.parametrize("field", ["length", "last offset delta"])
+def test_lookup_verifies_the_batch_before_a_gap(field: str) -> None:
+    world = LogWorld(attrs.evolve(ONE_SEGMENT, index_interval_bytes=1_000))
+    for _ in range(40):
+        world.append(b"first", b"second")
+    path, position = place_of(world, 4)
+    size_bytes = place_of(world, 6)[1] - position
+    stop(world, "stopped")
+    if field == "length":
+        world.disk.overwrite_externally(path, position + 8, (2 * size_bytes - LENGTH_OVERHEAD).to_bytes(4))
+    else:
+        world.disk.overwrite_externally(path, position + 23, bytes(4))
+    world.restart()
+    assert read_headers(world, 6 if field == "length" else 5, max_bytes=1 << 20) == []

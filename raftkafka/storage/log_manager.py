@@ -545,7 +545,7 @@ class LogManager:
             if self._stopping or directory.offline_reason is not None:
                 return
             key = PartitionKey(each.topic_id, each.place.partition)
-            self.verification.limit_log_start_offset(directory, key, each.place)
+            self.verification.correct_log_start_offset(directory, key, each.place)
             expected = self.verification.expectation(directory, key, each.place)
             opening = opening_found(
                 self._disk,

@@ -154,7 +154,6 @@ def test_log_that_ends_later_than_recorded_is_served() -> None:
     world.disk.open(path).append([replicated(30, 2, b"later")])
     world.restart()
     assert world.values() == [*VALUES, b"later"]
-    assert not world.manager.lost
 
 
 @pytest.mark.parametrize("how", STOPS)
@@ -684,3 +683,85 @@ def test_batch_inside_a_record_does_not_replace_that_record_when_its_header_is_l
     world.disk.overwrite_externally(path, position, bytes(HEADER_SIZE))
     world.restart()
     assert world.give_up_holes() == [(1, 2)]
+
+
+@pytest.mark.parametrize("is_deleted_first", [True, False])
+def test_hole_below_the_log_start_offset_leaves_no_transaction_open(is_deleted_first: bool) -> None:
+    world = LogWorld(ONE_SEGMENT)
+    path, position = place_of(world, write_transaction(world, b"deleted", ControlType.COMMIT, sequence=0))
+    world.append(b"later")
+    if is_deleted_first:
+        world.log.advance_log_start(3)
+        world.flush()
+    stop(world, "stopped")
+    world.disk.flip_bit(path, position + HEADER_SIZE + 8)
+    for each in [each for each in world.disk.files_in(DIRECTORY) if each.endswith(".snapshot")]:
+        world.disk.remove_externally(each)
+    world.disk.remove_externally(f"{DIRECTORY}/leader-epoch-checkpoint")
+    world.restart()
+    world.log.advance_log_start(3)
+    assert not world.log.damage.is_damaged and read_committed(world) == [b"later"]
+
+
+@pytest.mark.parametrize("how", STOPS)
+def test_deleted_records_stay_deleted_if_the_checkpoint_is_corrupt(how: str) -> None:
+    world = filled(ONE_SEGMENT)
+    world.log.advance_log_start(15)
+    stop(world, how)
+    world.disk.replace_file("data/log-start-offset-checkpoint", bytes(8))
+    world.restart()
+    assert world.values() == VALUES[15:]
+
+
+def test_start_with_an_offline_log_does_not_make_its_deleted_records_seem_restored() -> None:
+    world = filled()
+    start_offset = world.log.segments[2].base_offset
+    world.log.advance_log_start(start_offset)
+    stop(world, "stopped")
+    unreadable = f"{DIRECTORY}/{0:020}.txnindex"
+    world.disk.make_dir(unreadable)
+    world.disk.kill()
+    world.manager = world._new_manager()
+    world.disk.delete(unreadable)
+    world.restart()
+    assert world.values() == VALUES[start_offset:]
+
+
+def test_log_that_ends_later_than_it_was_closed_is_incomplete() -> None:
+    world = filled(ONE_SEGMENT)
+    path = world.log.segments.active.log_path
+    older = world.disk.read_file(path)
+    world.log.truncate_to(15, Reason.DIVERGENCE)
+    world.append(b"acknowledged", epoch=3)
+    stop(world, "stopped")
+    world.disk.replace_file(path, older)
+    world.restart()
+    assert KEY in world.manager.verification.incomplete
+
+
+def test_follower_that_copies_the_rest_of_a_hole_gets_its_commit_markers() -> None:
+    world = LogWorld(ONE_SEGMENT)
+    write_transaction(world, b"committed", None, sequence=0)
+    world.log.roll()
+    world.append(b"unrelated")
+    follower = copy_of(world)
+    world.end_transaction(ControlType.COMMIT, producer_id=7)
+    world.log.roll()
+    write_transaction(world, b"aborted", ControlType.ABORT, sequence=1)
+    stop(world, "stopped")
+    world.disk.remove_externally(f"{DIRECTORY}/{2:020}.log")
+    world.restart()
+    follower.log.append_hole(world.log.read_empty(world.log.damage.holes[0], 2, end_offset=4).records[0])
+    follower.log.append_as_follower(world.log.read(4, max_bytes=1 << 20).records[0])
+    for _ in range(2):
+        assert follower.give_up_holes() == [(3, 4)]
+        assert read_committed(follower) == [b"committed"]
+        follower.restart()
+
+
+def test_log_without_segments_keeps_no_snapshot_of_its_former_records() -> None:
+    world = filled(ONE_SEGMENT)
+    stop(world, "stopped")
+    world.disk.remove_externally(world.log.segments.active.log_path)
+    world.restart()
+    assert not [path for path in world.disk.files_in(DIRECTORY) if path.endswith(".snapshot")]

@@ -52,6 +52,8 @@ class LogDirectory:
     """Whether the previous process left a clean shutdown marker here."""
     is_marker_revoked: bool = False
     """Whether a log needed recovery despite the clean shutdown marker."""
+    corrupt_checkpoints: set[str] = attrs.field(factory=set)
+    """The names of the checkpoint files that could not be parsed at startup."""
     clean_broker_epoch: int | None = None
     """The broker epoch in the clean shutdown marker."""
     recovery_points: dict[TopicPartition, int] = attrs.field(factory=dict)
@@ -177,6 +179,7 @@ class LogDirectory:
             offsets = yield from decoding_offsets(data)
         except CorruptRecord as error:
             observe(observed("checkpoint-damaged", path=path, reason=str(error)))
+            self.corrupt_checkpoints.add(name)
             return {}
         self._written[name] = data
         return offsets

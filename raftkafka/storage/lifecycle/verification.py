@@ -37,6 +37,7 @@ from raftkafka.storage.bounds_file import (
     encode_bounds,
     read_bounds,
 )
+from raftkafka.storage.checkpoints import LOG_START_OFFSET_FILE
 from raftkafka.storage.directories.log_directory import LogDirectory
 from raftkafka.storage.directories.placement import LogPlacement
 from raftkafka.storage.partition_log import PartitionLog
@@ -83,10 +84,14 @@ class LogVerification:
         if previous is not None:
             self._previous[directory] = previous
 
-    def limit_log_start_offset(self, directory: LogDirectory, key: PartitionKey, place: TopicPartition) -> None:
-        """Lowers a checkpointed log start offset to the recorded one. A corrupt checkpoint would otherwise delete records."""
+    def correct_log_start_offset(self, directory: LogDirectory, key: PartitionKey, place: TopicPartition) -> None:
+        """Corrects a checkpointed log start offset by the recorded one. A corrupt checkpoint would delete records, or bring them back."""
         bounds = self._recorded_bounds(directory, key)
-        if bounds is not None and bounds.start_offset < directory.log_start_offsets.get(place, 0):
+        if bounds is None:
+            return
+        has_deleted_records = bounds.first_file_offset < bounds.start_offset
+        must_be_current = directory.clean or LOG_START_OFFSET_FILE in directory.corrupt_checkpoints
+        if bounds.start_offset < directory.log_start_offsets.get(place, 0) or (has_deleted_records and must_be_current):
             directory.log_start_offsets[place] = bounds.start_offset
 
     def expectation(self, directory: LogDirectory, key: PartitionKey, place: TopicPartition) -> Expectation | None:
@@ -117,6 +122,7 @@ class LogVerification:
         if log.offline_reason is not None:
             self.incomplete[log.key] = None
             log.damage.expected_end_offset = expected.bounds.end_offset
+            log.knows_files = False
             return
         if (reason := self._why_incomplete(directory, log, expected)) is not None:
             self.incomplete[log.key] = None
@@ -202,6 +208,9 @@ class LogVerification:
         if expected.knows_start and log.log_end_offset < expected.bounds.end_offset:
             log.damage.expected_end_offset = expected.bounds.end_offset
             return f"the log ends at offset {log.log_end_offset} instead of {log.damage.expected_end_offset}"
+        # A kill can leave one append unrecorded, but that needs no scan.
+        if expected.knows_end and log.damage.is_unconfirmed and 0 < expected.bounds.end_offset < log.log_end_offset:
+            return f"the log ends at offset {log.log_end_offset} instead of {expected.bounds.end_offset}"
         high_watermark = directory.high_watermarks.get(TopicPartition(log.topic, log.partition), 0)
         for hole in log.damage.unaccepted_holes:
             if hole.end_offset > high_watermark:

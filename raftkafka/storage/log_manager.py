@@ -214,7 +214,7 @@ class LogManager:
         found = {directory.path: Found() for directory in self.placement.directories}
         for directory in list(self.placement.online()):
             yield from self._in_directory(directory, self._scan_directory(directory, found[directory.path]))
-        replaced = yield from finding_replaced(log for each in found.values() for log in each.logs)
+        replaced = yield from finding_replaced((log for each in found.values() for log in each.logs), self.verification.was_open)
         replaced_paths = {log.path for log in replaced}
         for directory in list(self.placement.online()):
             logs = (

@@ -107,3 +107,21 @@ def test_log_that_has_lost_its_end_is_not_moved() -> None:
     with pytest.raises(ApiError, match="is damaged"):
         world.manager.move(PLACE, target)
     assert world.where == source
+
+
+@pytest.mark.parametrize("is_moved", [False, True])
+def test_backup_on_the_other_disk_does_not_replace_the_log(is_moved: bool) -> None:
+    world, source, target = moving()
+    if not is_moved:
+        world.manager.move(PLACE, source)
+    finish_move(world)
+    where, directory = world.where, world.log.directory
+    backup = {path: world.disk.read_file(path) for path in world.disk.files_in(directory)}
+    world.append()
+    world.disk.kill()
+    other = target if where == source else source
+    world.disk.make_dir(other + directory.removeprefix(where))
+    for path, data in backup.items():
+        world.disk.replace_file(other + path.removeprefix(where), data)
+    world.start()
+    assert (world.where, world.found()) == (where, world.values)

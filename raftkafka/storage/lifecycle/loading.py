@@ -163,15 +163,21 @@ def opening_found(
     return log
 
 
-def finding_replaced(logs: Iterable[FoundLog]) -> Generator[int, None, list[FoundLog]]:
-    """Returns the logs that are superseded by a later generation in another directory."""
+def finding_replaced(
+    logs: Iterable[FoundLog], was_open: Callable[[LogDirectory, PartitionKey], bool]
+) -> Generator[int, None, list[FoundLog]]:
+    """Returns the logs that are superseded by a later generation in another directory.
+
+    A backup has the same generation as its original. The log that the previous process had open then stays.
+    """
     kept: dict[PartitionKey, FoundLog] = {}
     older: list[FoundLog] = []
     for number, log in enumerate(logs):
         key = PartitionKey(log.topic_id, log.place.partition)
         other = kept.setdefault(key, log)
         if other is not log:
-            kept[key], old = (log, other) if log.generation > other.generation else (other, log)
+            is_newer = (log.generation, was_open(log.directory, key)) > (other.generation, was_open(other.directory, key))
+            kept[key], old = (log, other) if is_newer else (other, log)
             older.append(old)
         if number % LOGS_PER_STEP == LOGS_PER_STEP - 1:
             yield LOGS_PER_STEP * CHECK_US

@@ -84,6 +84,10 @@ class LogVerification:
         if previous is not None:
             self._previous[directory] = previous
 
+    def was_open(self, directory: LogDirectory, key: PartitionKey) -> bool:
+        """Returns whether the previous process had the log of a partition in this directory."""
+        return directory in self._previous and key in self._previous[directory].logs
+
     def correct_log_start_offset(self, directory: LogDirectory, key: PartitionKey, place: TopicPartition) -> None:
         """Corrects a checkpointed log start offset by the recorded one. A corrupt checkpoint would delete records, or bring them back."""
         bounds = self._recorded_bounds(directory, key)

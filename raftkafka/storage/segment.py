@@ -14,6 +14,7 @@ Sources: Apache Kafka's file formats.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import islice
 from typing import NamedTuple
 
 from raftkafka.base.disk import Buffer, Disk, DiskFile
@@ -241,15 +242,23 @@ class LogSegment:
             validate(self._read(position, end_position - position))
 
     def verify_batch(self, offset: int, epochs: LeaderEpochCache, *, may_have_gaps: bool) -> None:
-        """Raises `CorruptRecord` unless the batch that a read at `offset` returns first is intact, and has that offset and its epoch."""
-        position, _ = self._locate(offset)
-        if position < self.size_bytes:
-            header = self._header_at(position)
+        """Raises `CorruptRecord` unless the batch that a read at `offset` returns first is intact, and has that offset and its epoch.
+
+        It verifies the next batch too, because a follower rejects a batch that the next one contradicts.
+        """
+        first_position, _ = self._locate(offset)
+        if first_position < self.size_bytes:
+            self._header_at(first_position)  # Raises if the file ends within that header.
+        for position, header in islice(self._headers(first_position), 2):
+            if position != first_position and any(first_position < hole.position <= position for hole in self.holes):
+                return
             validate(self._read(position, min(header.size_bytes, self.size_bytes - position)))
-            if header.last_offset < offset or (header.base_offset > offset and not may_have_gaps):
+            starts_too_early = header.last_offset < offset if position == first_position else header.base_offset < offset
+            if starts_too_early or (header.base_offset > offset and not may_have_gaps):
                 raise CorruptRecord(f"{self.log_path}: the batch at position {position} has offset {header.base_offset}, not {offset}")
             if not epochs.agrees_with(header.partition_leader_epoch, header.last_offset):
                 raise CorruptRecord(f"{self.log_path}: the batch at position {position} has leader epoch {header.partition_leader_epoch}")
+            offset = header.next_offset
 
     def verified_end_offset(self) -> int:
         """Returns the end offset of the last batch. Raises `CorruptRecord` if the file does not end with that batch, or if the time index

@@ -509,3 +509,18 @@ def test_consumer_waits_before_a_hole_while_an_intact_replica_may_return() -> No
     with pytest.raises(ApiError, match="cannot read"):
         replicas.list_offsets(cluster.key, 1_000, current_leader_epoch=-1, isolation_level=0, replica_id=-1)
     assert cluster.consumed(start_offset=8) == [*VALUES[8:], b"new"]
+
+
+@pytest.mark.parametrize(("batch", "position", "data"), [(0, 7, b"\x1c"), (1, 7, b"\x0c"), (1, HEADER_SIZE + 8, b"?")])
+def test_running_leader_finds_the_damage_near_the_start_of_an_epoch(batch: int, position: int, data: bytes) -> None:
+    """The follower rejects the first batch of the epoch too, if the second one contradicts it or is corrupt."""
+    cluster = DamagedCluster(min_isr=1)
+    cluster.stop([3])
+    cluster.move_leader(2)
+    cluster.log(2).roll()
+    for number in range(4):
+        cluster.produce(b"record-%d" % (50 + number))
+    overwrite(3, batch=batch, position=position, data=data)(cluster.machine(2).disk)
+    cluster.start(3)
+    cluster.wait(lambda: cluster.has_logged(2, "log-repaired"))
+    assert_replicas_have(cluster, [*VALUES, *(b"record-%d" % (50 + number) for number in range(4))])

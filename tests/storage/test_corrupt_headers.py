@@ -5,9 +5,9 @@ from __future__ import annotations
 import attrs
 import pytest
 
-from raftkafka.base.errors import ApiError
+from raftkafka.base.errors import ApiError, CorruptRecord
 from raftkafka.storage.record_batch import LENGTH_OVERHEAD, batches
-from tests.storage.log_world import KEY, SMALL, LogWorld
+from tests.storage.log_world import KEY, SMALL, LogWorld, replicated
 from tests.storage.test_holes import ONE_SEGMENT, VALUES, filled, place_of, stop
 
 BITS = {"base offset": [(7, bit) for bit in (0, 1, 4)], "leader epoch": [(15, bit) for bit in (0, 1, 3)]}
@@ -66,3 +66,11 @@ def test_lookup_verifies_the_batch_before_a_gap(field: str) -> None:
         world.disk.overwrite_externally(path, position + 23, bytes(4))
     world.restart()
     assert read_headers(world, 6 if field == "length" else 5, max_bytes=1 << 20) == []
+
+
+@pytest.mark.parametrize(("base_offset", "epoch"), [(17, 0), (1, 2)], ids=["base offset", "leader epoch"])
+def test_follower_stores_no_batch_that_the_next_one_contradicts(base_offset: int, epoch: int) -> None:
+    world = LogWorld(ONE_SEGMENT)
+    with pytest.raises(CorruptRecord):
+        world.log.append_as_follower(replicated(0, 0, b"first") + replicated(base_offset, epoch, b"second") + replicated(2, 0, b"third"))
+    assert (world.values(), world.log.latest_epoch(), world.log.has_gaps) == ([b"first"], 0, False)

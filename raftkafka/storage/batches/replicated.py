@@ -39,12 +39,14 @@ def portions(view: memoryview, *, next_offset: int, epoch: int, room_bytes: int,
     """Splits a fetched buffer into portions of complete batches. A partial last batch is ignored.
 
     The first portion has at most `room_bytes` and the others at most `segment_bytes`, but each has at least one batch. Raises
-    `CorruptRecord` for an invalid batch, after yielding the portions before it.
+    `CorruptRecord` for an invalid batch, after yielding the portions before it. If the batch before it skips offsets or begins an epoch,
+    that one is left out too: no checksum covers those fields, so it may be the corrupt one.
     """
     found: list[tuple[int, BatchHeader]] = []
     extents: list[Extent] = []
     start = end = 0
-    is_dense = True
+    is_dense = was_dense = True
+    is_last_suspect = False
     problem: CorruptRecord | None = None
     try:
         for position, header in batches(view):
@@ -64,10 +66,14 @@ def portions(view: memoryview, *, next_offset: int, epoch: int, room_bytes: int,
             found.append((position - start, header))
             extents.append(Extent(base_offset, last_offset, size_bytes, header.max_timestamp))
             end = position + size_bytes
-            is_dense = is_dense and base_offset == next_offset
+            was_dense, is_dense = is_dense, is_dense and base_offset == next_offset
+            is_last_suspect = base_offset > next_offset or header.partition_leader_epoch > epoch >= 0
             next_offset, epoch = last_offset + 1, header.partition_leader_epoch
     except CorruptRecord as error:
         problem = error
+        if is_last_suspect:
+            end, is_dense = start + found.pop()[0], was_dense
+            extents.pop()
     if found:
         yield Portion(view[start:end], found, extents, is_dense)
     if problem is not None:

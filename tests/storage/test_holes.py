@@ -727,12 +727,14 @@ def test_start_with_an_offline_log_does_not_make_its_deleted_records_seem_restor
     assert world.values() == VALUES[start_offset:]
 
 
-def test_log_that_ends_later_than_it_was_closed_is_incomplete() -> None:
+@pytest.mark.parametrize("value", [b"value-15", b"of another size"], ids=["the index fits", "the index does not fit"])
+def test_log_that_ends_later_than_it_was_closed_is_incomplete(value: bytes) -> None:
     world = filled(ONE_SEGMENT)
     path = world.log.segments.active.log_path
     older = world.disk.read_file(path)
     world.log.truncate_to(15, Reason.DIVERGENCE)
-    world.append(b"acknowledged", epoch=3)
+    for _ in range(5):
+        world.append(value, epoch=3)
     stop(world, "stopped")
     world.disk.replace_file(path, older)
     world.restart()

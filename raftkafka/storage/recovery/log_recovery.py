@@ -205,6 +205,7 @@ class _Opening:
         if self._former_start_offset:
             raise CorruptRecord(f"the segments before offset {self._former_start_offset} are back")
         scanned: CrashRecovery | None = None
+        was_closed = clean
         if clean and segments:
             clean = (yield from _load_clean(segments)) and (epochs is not None or _is_empty(segments))
         if not clean and segments:
@@ -220,7 +221,7 @@ class _Opening:
         log = self._log_of(segments)
         if self.is_checked and segments:
             require_bounds(log, self.expected)
-            if clean and self.expected.knows_end and log.log_end_offset > self.expected.bounds.end_offset:
+            if was_closed and self.expected.knows_end and log.log_end_offset > self.expected.bounds.end_offset:
                 raise CorruptRecord(f"the log ends at offset {log.log_end_offset}, but was closed at {self.expected.bounds.end_offset}")
         if segments or log.log_start_offset > 0:
             yield from _load_derived(disk, log, segments, scanned, epochs)

@@ -19,7 +19,7 @@ class Mark(enum.StrEnum):
     LOSS_ACCEPTED = "loss-accepted"
     """The replica is still damaged, and gives up its holes if it leads. An operator has seen them as the leader's."""
     MAY_SET_ASIDE = "may-set-aside"
-    """The replica is still damaged, and sets aside the records that its leader lacks. Nobody has accepted the loss of its own holes."""
+    """The replica is still damaged, and sets aside the records that its leader lacks. The consent does not cover its own holes."""
 
 
 def mark_record(key: PartitionKey, node_id: NodeId, mark: Mark | None) -> ConfigRecord:

@@ -195,6 +195,7 @@ class PartitionLog:
         self.producers = other.producers
         self.deleted_end_offset = other.deleted_end_offset
         self.damage.set_restored(other.damage.is_restored)
+        self.damage.is_unconfirmed = other.damage.is_unconfirmed
         self._recall_before = other._recall_before
 
     def failed(self, error: Exception) -> None:

@@ -125,3 +125,11 @@ def test_backup_on_the_other_disk_does_not_replace_the_log(is_moved: bool) -> No
         world.disk.replace_file(other + path.removeprefix(where), data)
     world.start()
     assert (world.where, world.found()) == (where, world.values)
+
+
+def test_moved_log_stays_unconfirmed() -> None:
+    """Otherwise a divergence would delete its restored records."""
+    world, _, target = moving()
+    world.log.damage.is_unconfirmed = True
+    finish_move(world)
+    assert world.where == target and world.log.damage.is_unconfirmed

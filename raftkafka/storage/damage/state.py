@@ -63,8 +63,8 @@ class LogDamage:
 
     @property
     def is_in_doubt(self) -> bool:
-        """Whether the log may lack records, or may have wrong ones. A copy of its batches would not show that."""
-        return self.is_damaged or self.needs_examination or self.is_unconfirmed or self.expected_end_offset > 0
+        """Whether the log may lack records. A copy of its batches would not show that."""
+        return self.is_damaged or self.needs_examination or self.expected_end_offset > 0
 
     @property
     def needs_scan(self) -> bool:

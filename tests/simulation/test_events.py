@@ -19,6 +19,7 @@ def test_unstarted_task_is_closed_without_a_warning() -> None:
         begun.append(1)
 
     heap.spawn(task())
+    gc.collect()  # The garbage of earlier tests can warn too.
     with warnings.catch_warnings(record=True) as warned:
         warnings.simplefilter("always")
         del heap

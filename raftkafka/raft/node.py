@@ -233,15 +233,16 @@ class RaftNode:
     def _on_observe_request(self, source: NodeId, request: ObserveRequest, now_ms: int) -> None:
         """Starts replicating the log to an observer, or tells it which node is the leader.
 
-        Late or repeated copy: The leader forgets the observer's progress and probes its log again. If the sender has become a voter since,
-        it only gets a heartbeat, and its progress still counts.
+        Late or repeated copy: The leader forgets the observer's progress and probes its log again. A sender with a voter's node id only
+        gets a heartbeat, and the voter's progress still counts, because the request may be from a disk that the node has lost since. The
+        response to the heartbeat shows which directory the node has now.
         """
         state = self.state
         role = state.role
-        if isinstance(role, Leader) and not state.counts_as_voter(source, request.directory_id):
+        if isinstance(role, Leader) and source not in state.other_voters:
             role.replicas[source] = replication.new_replica(state, source, directory_id=request.directory_id, now_ms=now_ms)
             state.observe("observer-joined", node=source, end_offset=request.end_offset)
-        elif isinstance(role, Leader):  # The sender is a rejoining voter, for example. A hint would only make it ask again.
+        elif isinstance(role, Leader):  # The sender is rejoining or has a new disk, for example. A hint would only make it ask again.
             role.replicas[source].heartbeat_due = True
         else:
             election.send_leader_hint(state, source)

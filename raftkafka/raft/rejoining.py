@@ -5,7 +5,8 @@ acknowledge the entries of a leader that it had helped to depose. So while it is
 leader replicates to it as to an observer. It keeps its log, which the leader corrects like that of any follower.
 
 1. The node puts a random `rejoin_id` in its responses. It is new in each process, so that no delayed message can end the rejoining.
-2. The leader notes the time and its log end offset when it first sees that id.
+2. The leader notes the time and its log end offset when it first sees that id. It then ignores a response without that id unless
+   it is for a later heartbeat, because an earlier process may have sent it.
 3. The leader sends the id back when the node has the log up to that offset, and *every* other voter has responded to a later heartbeat.
 4. The node records a vote for that leader, which rules out any other vote in this epoch, and is a full member again.
 

@@ -141,7 +141,8 @@ def on_append_response(state: RaftState, source: NodeId, response: AppendRespons
     """Advances the replica's progress if it accepted the request, or backs up `next_offset` if it rejected it.
 
     Late or repeated copy: A response from an older epoch is ignored, even if this node is the leader again. In the current epoch an
-    acknowledgement is still true and never lowers the replica's progress. A rejection makes the leader resend entries at most.
+    acknowledgement is still true and never lowers the replica's progress. A rejection makes the leader resend entries at most. A
+    response from before the replica lost its disk or a part of its state is ignored once the leader knows of that loss.
     """
     replica = record_response(state, source, response, now_ms)
     if replica is None:
@@ -158,10 +159,11 @@ def on_append_response(state: RaftState, source: NodeId, response: AppendRespons
 def record_response(state: RaftState, source: NodeId, response: AppendResponse | SnapshotResponse, now_ms: int) -> Replica | None:
     """Records a response from a replica and returns the replica's state.
 
-    Returns None if the response is not for the current leader, or if its higher epoch has just made this node step down.
+    Returns None if the response is not for the current leader, if it may be outdated, or if its higher epoch has just made this node step
+    down.
 
-    A different directory id means a different log, so the replica's progress is reset. A delayed response from a disk that has since been
-    lost still counts. That is safe, because it was true when it was sent and that voter can never vote again.
+    A different directory id means a different log, so the replica's progress is reset. A delayed response from a lost disk counts until
+    the new disk has responded. That is safe, because it was true when it was sent and that voter can never vote again.
     """
     epoch, directory_id = response.epoch, response.directory_id
     if epoch > state.epoch:
@@ -170,7 +172,7 @@ def record_response(state: RaftState, source: NodeId, response: AppendResponse |
     if epoch < state.epoch or not isinstance(state.role, Leader):
         return None
     replica = state.role.replicas.get(source)
-    if replica is None:
+    if replica is None or _may_be_outdated(replica, response):
         return None
     if replica.directory_id != directory_id:
         if replica.directory_id is not None:
@@ -183,6 +185,17 @@ def record_response(state: RaftState, source: NodeId, response: AppendResponse |
     replica.contact_ms = now_ms
     replica.confirmed_ms = now_ms if response.round_ms == ABSENT else max(replica.confirmed_ms, response.round_ms)
     return replica
+
+
+def _may_be_outdated(replica: Replica, response: AppendResponse | SnapshotResponse) -> bool:
+    """Returns whether the response would change the replica's directory id or rejoin id, but may be older than the ids that it replaces.
+
+    These ids are random, so only the heartbeat round shows which is newer. If the change is real, the next round's response repeats it.
+    """
+    rejoin = replica.rejoin
+    rejoin_id, known_ms = (NOT_REJOINING, replica.confirmed_ms) if rejoin is None else (rejoin.rejoin_id, rejoin.since_ms)
+    is_change = replica.directory_id is not None and (response.directory_id, response.rejoin_id) != (replica.directory_id, rejoin_id)
+    return is_change and response.round_ms != ABSENT and response.round_ms <= known_ms
 
 
 def _track_rejoining(state: RaftState, role: Leader, replica: Replica, rejoin_id: int, now_ms: int) -> Replica:

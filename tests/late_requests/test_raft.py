@@ -7,6 +7,7 @@ import pytest
 
 from raftkafka.base.ids import NodeId
 from raftkafka.raft.messages import (
+    NOT_REJOINING,
     AppendRequest,
     AppendResponse,
     LeaderHint,
@@ -23,17 +24,18 @@ from raftkafka.raft.roles import Candidate, Follower, Leader, Replica
 from raftkafka.raft.state import RaftState
 from tests.late_requests.coverage import covers
 from tests.raft.script import ScriptCluster
+from tests.raft.test_damaged_quorum import files_of, restore
 
 Delivery = tuple[NodeId, NodeId, RaftMessage]
 
 
 class Cluster(ScriptCluster):
-    """Three voters and an observer that keep a copy of every message. Node 1 leads, and has committed two entries."""
+    """Nodes that keep a copy of every message, by default three voters and an observer. Node 1 leads, and has committed two entries."""
 
-    def __init__(self) -> None:
+    def __init__(self, start: str = "cluster 3 1 snapshot_chunk_bytes=2") -> None:
         super().__init__()
         self.history: list[Delivery] = []
-        self.script("cluster 3 1 snapshot_chunk_bytes=2", "elect 1", "live 1000", "propose 1 a", "deliver", "propose 1 b", "deliver")
+        self.script(start, "elect 1", "live 1000", "propose 1 a", "deliver", "propose 1 b", "deliver")
 
     def _deliver(self, source: NodeId, to: NodeId, message: RaftMessage, *, quietly: bool) -> None:
         assert len(self.history) < 10_000, "the nodes never stop sending messages"
@@ -47,6 +49,12 @@ class Cluster(ScriptCluster):
     def copies(self, kind: type) -> list[Delivery]:
         found = [delivery for delivery in self.history if isinstance(delivery[2], kind)]
         assert found, f"no {kind.__name__} was sent"
+        return found
+
+    def copies_from(self, node_id: int, kind: type) -> list[Delivery]:
+        """Returns the messages of this kind that the node has sent to node 1."""
+        found = [delivery for delivery in self.copies(kind) if delivery[:2] == (node_id, 1)]
+        assert found, f"node {node_id} sent no {kind.__name__}"
         return found
 
     def redeliver(self, *deliveries: Delivery) -> None:
@@ -75,6 +83,11 @@ class Cluster(ScriptCluster):
     def move_leadership_away_and_back(self) -> None:
         self.script("transfer 1 2", "deliver", "live 1000", "transfer 2 1", "deliver", "live 1000")
         assert isinstance(self.state(1).role, Leader)
+
+    def replace_disk_of_node_3(self) -> None:
+        """Wipes node 3, and makes it a voter again with its new directory id."""
+        self.script("kill 3", "wipe 3", "start 3", "live 300", "remove-voter 1 3", "live 100", "add-voter 1 3", "live 100")
+        assert self.state(3).is_voter
 
     def send_snapshot_to_node_3(self) -> None:
         """Makes node 3 miss entries that the leader then replaces with a snapshot, and delivers the first chunk."""
@@ -239,6 +252,46 @@ def test_request_of_an_observer_that_has_become_a_voter_keeps_its_progress(clust
     cluster.redeliver(*cluster.copies(ObserveRequest))
     assert cluster.replica(4).is_voter
     assert cluster.replica(4).match_offset == cluster.state(1).log.end_offset
+
+
+@covers(ObserveRequest, AppendResponse, SnapshotResponse)
+@pytest.mark.parametrize("kind", [ObserveRequest, AppendResponse, SnapshotResponse])
+def test_message_from_a_lost_disk_does_not_make_the_leader_forget_the_voter_that_replaced_it(kind: type) -> None:
+    cluster = Cluster("formatted-cluster 3")
+    cluster.script("snapshot 1")
+    cluster.replace_disk_of_node_3()
+    copies = cluster.copies_from(3, kind)
+    cluster.replace_disk_of_node_3()
+    cluster.script("kill 2", "live 3000")
+
+    cluster.redeliver(*copies)
+    cluster.script("timeout 1")
+    assert isinstance(cluster.state(1).role, Leader)
+    assert cluster.replica(3).match_offset == cluster.state(1).log.end_offset
+
+
+@covers(AppendResponse)
+def test_response_from_before_a_voter_was_restored_does_not_let_a_deposed_leader_commit(cluster: Cluster) -> None:
+    """Node 2 forgets that it has elected node 3, and acknowledges an entry of node 1 at an offset that node 3 has committed."""
+    late = cluster.copies_from(2, AppendResponse)[-1]
+    disk = cluster.members[NodeId(2)].disk
+    backup = files_of(disk)
+    cluster.script("isolate 1 4", "lost 2 1", "lost 3 1", "elect 3", "kill 2")
+    assert cluster.state(3).high_watermark > cluster.state(1).high_watermark
+    restore(disk, backup)
+    cluster.script("heal", "isolate 3", "start 2", "timeout 1", "propose 1 lost", "deliver")
+    assert cluster.replica(2).match_offset == cluster.state(1).log.end_offset > cluster.state(1).high_watermark
+
+    cluster.redeliver(late)
+    assert cluster.members[NodeId(1)].values == ["a", "b"]
+
+
+@covers(AppendResponse)
+def test_response_from_a_voter_that_has_rejoined_since_does_not_make_the_leader_resign(cluster: Cluster) -> None:
+    cluster.script("kill 2", "remove 2 vote", "start 2", "live 1000", "kill 3", "live 3000")
+    cluster.redeliver(next(each for each in cluster.copies_from(2, AppendResponse) if getattr(each[2], "rejoin_id", NOT_REJOINING)))
+    cluster.script("timeout 1")
+    assert isinstance(cluster.state(1).role, Leader)
 
 
 @covers(LeaderHint)

@@ -37,6 +37,7 @@ class RaftChecker:
         self._steps = -1
         self._awake_since_ms = self._seen_ms = 0
         self._check_quorum_ms = 0
+        self._heard_ms: dict[NodeId, int] = {}
         self._was_rejoining = False
 
     def check(self, now_ms: int) -> None:
@@ -225,9 +226,13 @@ class RaftChecker:
         self._note_transfer(role, view.epoch)
         # The timeout adapts, and the leader applies a shorter one only at its next heartbeat.
         self._check_quorum_ms = max(self._check_quorum_ms, self._state.check_quorum_timeout_ms)
+        # The leader discards a voter's last contact when that voter loses its state, but resigns only at its next heartbeat.
+        for replica in role.replicas.values():
+            if replica.is_voter:
+                self._heard_ms[replica.node_id] = replica.contact_ms
         if now_ms - self._awake_since_ms > AWAKE_MS:
             timeout_ms = self._check_quorum_ms + AWAKE_MS
-            heard_ms = [replica.contact_ms for replica in role.replicas.values() if replica.is_voter]
+            heard_ms = [contact_ms for node_id, contact_ms in self._heard_ms.items() if node_id in self._state.voters]
             raft.check_quorum(view, heard_ms, now_ms, timeout_ms)
 
     def _note_transfer(self, role: Leader, epoch: int) -> None:

@@ -22,7 +22,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from confluent_kafka import Consumer, KafkaException, Message, Producer, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
 from jepsen_like.chaos.clients.session import CLOSING_THREAD, SILENT, key_of, partition_of, record_of, topic_of
 from jepsen_like.chaos.clients.tuning import SHORT_TIMEOUTS, Tuning
@@ -78,7 +78,7 @@ class TransactionalSession:
                 "group.id": f"{topic}-{GROUP}",
                 "enable.auto.commit": False,
                 "enable.auto.offset.store": False,
-                "auto.offset.reset": "earliest",
+                "auto.offset.reset": "error",  # see `_reset_offsets`
                 "isolation.level": "read_committed",
                 **tuning.member(protocol),
             },
@@ -194,20 +194,43 @@ class TransactionalSession:
     def _consume(self) -> dict[str, list[list[int]]]:
         read: dict[str, list[list[int]]] = {}
         with contextlib.suppress(KafkaException):  # reading has no effect: the next copy tries again
-            for message in records_of(self._consumer, self._consumer.consume(_MAX_CONSUMED, 0.1)):
+            messages = self._consumer.consume(_MAX_CONSUMED, 0.1)
+            if resets := list(filter(_is_offset_reset, messages)):
+                self._reset_offsets(resets)
+                return {}
+            for message in records_of(self._consumer, messages):
                 key, offset, value = record_of(message, self._topic)
                 read.setdefault(key, []).append([offset, value])
         return read
 
+    def _reset_offsets(self, resets: Sequence[Message]) -> None:
+        """Rewinds to the committed offsets. A partition starts at its earliest offset if its committed one is missing or out of range.
+
+        `auto.offset.reset=earliest` would process records twice, because librdkafka can take UNSTABLE_OFFSET_COMMIT for a missing offset.
+        """
+        try:
+            starts = self._consumer.committed(self._consumer.assignment(), self._tuning.attempt_timeout_s)
+        except KafkaException:
+            self._rewind()
+            return
+        rejected = {(message.partition(), message.offset()) for message in resets}
+        for start in starts:
+            if start.error is None and (start.offset < 0 or (start.partition, start.offset) in rejected):
+                start.offset = OFFSET_BEGINNING
+        self._reassign(starts)
+
     def _rewind(self) -> None:
-        """Rewinds to the group's committed offsets by reassigning. `seek` would block forever on a partition that is being rebalanced."""
+        """Rewinds to the group's committed offsets."""
         with contextlib.suppress(KafkaException):
-            keys = [TopicPartition(each.topic, each.partition) for each in self._consumer.assignment()]
-            if self._protocol == "consumer":  # this protocol allows only incremental assignment
-                self._consumer.incremental_unassign(keys)
-                self._consumer.incremental_assign(keys)
-            else:
-                self._consumer.assign(keys)
+            self._reassign([TopicPartition(each.topic, each.partition) for each in self._consumer.assignment()])
+
+    def _reassign(self, starts: list[TopicPartition]) -> None:
+        """Assigns all partitions again at these offsets. `seek` would block forever on a partition that is being rebalanced."""
+        if self._protocol == "consumer":  # this protocol allows only incremental assignment
+            self._consumer.incremental_unassign(starts)
+            self._consumer.incremental_assign(starts)
+        else:
+            self._consumer.assign(starts)
 
     def _on_rebalance(self, _consumer: Consumer, partitions: Sequence[TopicPartition]) -> None:
         self._rebalanced.update(key_of(partition.partition) for partition in partitions)
@@ -219,3 +242,8 @@ class TransactionalSession:
         del self._producer  # otherwise it would keep requesting metadata for its topics, which recreates them after deletion
         with contextlib.suppress(KafkaException, RuntimeError):
             self._consumer.close()
+
+
+def _is_offset_reset(message: Message) -> bool:
+    error = message.error()
+    return error is not None and error.code() == KafkaError._AUTO_OFFSET_RESET

@@ -5,31 +5,36 @@ from __future__ import annotations
 import contextlib
 import functools
 import threading
+import time
 from collections.abc import Iterator
 from unittest import mock
 
 import pytest
+from confluent_kafka import TopicPartition
+from confluent_kafka.admin import AdminClient
 
 from jepsen_like.chaos.clients.session import CLOSING_THREAD, key_of
-from jepsen_like.chaos.clients.transactions import TransactionalSession
+from jepsen_like.chaos.clients.transactions import GROUP, TransactionalSession
 from jepsen_like.chaos.clients.tuning import DEFAULT_TIMEOUTS
 from jepsen_like.chaos.recording import OperationLog
 from jepsen_like.history import OpType
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.testing import Cluster
 from tests.balancing import NO_BALANCING
+from tests.cluster.unstable_offsets import open_offset_transaction
 
 pytestmark = pytest.mark.cluster
 
 
 @contextlib.contextmanager
-def open_session(cluster: Cluster, recording: OperationLog) -> Iterator[TransactionalSession]:
+def open_session(cluster: Cluster, recording: OperationLog, protocol: str = "classic") -> Iterator[TransactionalSession]:
     session = TransactionalSession(
         process=1,
         transactional_id="shared",
         client=cluster.confluent_config(),
         topic="records",
         recording=recording,
+        protocol=protocol,
         tuning=DEFAULT_TIMEOUTS,
     )
     try:
@@ -75,6 +80,52 @@ def test_producer_is_not_reused_after_an_abort_with_an_unacknowledged_record() -
             assert session.broken
         wait_until_closed()
     assert [call.args[0] for call in recording.complete.call_args_list] == [OpType.FAIL, OpType.FAIL]
+
+
+def copy_until(session: TransactionalSession, recording: mock.Mock, key: str) -> list[int]:
+    """Copies until a transaction has committed records of `key`, and returns their offsets."""
+
+    def copy() -> list[int]:
+        session.copy([], aborts=False)
+        kind, _, _, ((_, read), *_), _ = recording.complete.call_args.args
+        return [offset for offset, _ in read.get(key, ())] if kind is OpType.OK else []
+
+    return wait_until(copy, what=f"a committed copy of {key}")
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_copier_resumes_at_its_committed_offset_after_a_false_offset_reset(protocol: str) -> None:
+    """librdkafka resets an offset if it gets UNSTABLE_OFFSET_COMMIT, and the assignment has changed since its request."""
+    recording = mock.Mock(OperationLog)
+    with Cluster(nodes=1) as cluster:
+        cluster.create_topic("records", partitions=1)
+        with open_session(cluster, recording, protocol) as session:
+            session.write([(key_of(0), 1)], aborts=False)
+            assert copy_until(session, recording, key_of(0)) == [0]
+            with open_offset_transaction(cluster.confluent_config(), f"records-{GROUP}", TopicPartition("records", 0, 1)):
+                for _ in range(2):
+                    session._rewind()
+                    time.sleep(1)  # librdkafka repeats its OffsetFetch request in the background
+            session.write([(key_of(0), 2)], aborts=False)
+            assert copy_until(session, recording, key_of(0)) == [2]
+        wait_until_closed()
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_copier_continues_at_the_log_start_if_its_committed_offset_was_deleted(protocol: str) -> None:
+    recording = mock.Mock(OperationLog)
+    with Cluster(nodes=1) as cluster:
+        cluster.create_topic("records", partitions=1)
+        with open_session(cluster, recording, protocol) as session:
+            session.write([(key_of(0), 1)], aborts=False)
+            assert copy_until(session, recording, key_of(0)) == [0]
+            session.write([(key_of(0), 2), (key_of(0), 3)], aborts=False)
+            admin = AdminClient(cluster.confluent_config())
+            for deletion in admin.delete_records([TopicPartition("records", 0, 3)]).values():
+                deletion.result(60)
+            session._rewind()
+            assert copy_until(session, recording, key_of(0)) == [3]
+        wait_until_closed()
 
 
 @pytest.mark.long

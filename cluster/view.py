@@ -173,8 +173,7 @@ async def view_of(node: NodeLayout, *, with_partitions: bool, timeout_s: float =
             async with connect(
                 HOST, node.port, client_id="raftkafka-cluster", timeout_s=timeout_s, security=security_of(node.directory.parent)
             ) as connection:
-                view = await view_over(connection, with_partitions=with_partitions)
-                return await with_failures(view, connection) if with_partitions else view
+                return await view_over(connection, with_partitions=with_partitions)
     except (RequestFailed, PeerError):
         return None
     return None

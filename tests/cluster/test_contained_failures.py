@@ -12,7 +12,7 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.client.connection import connect
 from raftkafka.cluster.display.screen import failures_report
 from raftkafka.cluster.process_control.processes import pid_of
-from raftkafka.cluster.view import view_of
+from raftkafka.cluster.view import view_over, with_failures
 from raftkafka.cluster.waiting import TIMEOUT_S
 from raftkafka.protocol.messages.describe_client_quotas import DescribeClientQuotasRequest
 from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
@@ -53,7 +53,8 @@ def test_broker_keeps_serving_after_unexpected_exceptions(
             offsets = await connection.request(ListOffsetsRequest(replica_id=-1, topics=[latest]))
             assert offsets.topics[0].partitions[0].error_code == ErrorCode.UNKNOWN_SERVER_ERROR
             assert (await connection.request(MetadataRequest(topics=None))).topics
-        return failures_report(cluster.layout, {1: await view_of(node, with_partitions=True)})
+            view = await with_failures(await view_over(connection, with_partitions=False), connection)
+        return failures_report(cluster.layout, {1: view})
 
     assert "node 1: 2 x unexpected error" in trio.run(ask)
     assert pid_of(node) == pid

@@ -215,7 +215,10 @@ def make_leader(cluster: RealCluster, node_id: int, topics: Collection[str]) -> 
 def holes_of(cluster: RealCluster) -> dict[str, dict[int, list[tuple[int, int]]]]:
     """Returns the start and end offsets of the holes that the running nodes report, by topic and node."""
     holes: dict[str, dict[int, list[tuple[int, int]]]] = {}
-    for node_id, view in cluster.nodes.views().items():
+    for node in cluster.nodes.snapshot().nodes:
+        node_id, view = node.node_id, node.report.responses.view
+        if not cluster.nodes.is_running(node_id):
+            continue
         assert view is not None, f"node {node_id} does not respond"
         topics = {partition.topic_id: partition.topic for partition in view.partitions}
         for log in view.logs:

@@ -36,7 +36,8 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 POLL_S = 0.1
-STEP_TIMEOUT_S = 60.0
+STEP_TIMEOUT_S = 90.0
+"""A step may include a node's start, so it gets as long as a cluster's start. Apache Kafka needs a minute for that on a busy machine."""
 
 ACTIONS: Actions[Callable[[ActiveFault], None]] = Actions()
 

@@ -28,7 +28,7 @@ from raftkafka.cluster.faults.process_faults import shut_down
 from raftkafka.cluster.faults.targets import Target, nodes_text
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.network.ports import may_choose
-from raftkafka.cluster.process_control.processes import effective_settings, listener_addresses
+from raftkafka.cluster.process_control.processes import effective_settings, listener_addresses, require_started
 from raftkafka.faults import links
 from raftkafka.faults.kinds import Needs
 from raftkafka.faults.parser import target_of
@@ -138,7 +138,7 @@ def change_port(fault: ActiveFault) -> None:
     fault.nodes.stop([node_id])
     try:
         fault.hold(attrs.evolve(moved, rules=rules))
-        fault.wait_until(lambda: _is_unfenced(fault, node_id), what=f"node {node_id} to return")
+        fault.wait_until(lambda: _has_returned(fault, node_id), what=f"node {node_id} to return")
         fault.hold(moved)
         if led:
             ids = [each.id for each in led]
@@ -157,7 +157,9 @@ def _held_metadata_rules(fault: ActiveFault) -> dict[int, ResponseRule]:
     return {fault.record.number: ResponseRule(nodes=frozenset(fault.nodes.node_ids), fields=fields)}
 
 
-def _is_unfenced(fault: ActiveFault, node_id: int) -> bool:
+def _has_returned(fault: ActiveFault, node_id: int) -> bool:
+    """Returns whether a starting node is unfenced. Raises `ClusterError` with the end of its log if it has exited."""
+    require_started([fault.nodes.node(node_id)])
     try:
         return fault.view().all_unfenced([node_id])
     except ClusterError:

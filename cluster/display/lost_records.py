@@ -12,7 +12,7 @@ from raftkafka.cluster.layout import ClusterLayout
 from raftkafka.cluster.security.securing import admin_properties_file
 from raftkafka.cluster.state.snapshot import Snapshot
 from raftkafka.cluster.view import ClusterView, PartitionView
-from raftkafka.controller.unclean_recovery import best_logs, known_end_offset
+from raftkafka.controller.unclean_recovery import best_logs, lost_offsets
 from raftkafka.metadata.control_messages import LogReport
 from raftkafka.protocol.messages.describe_failures import AWAITS_CONSENT, NotableLog
 from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC
@@ -90,7 +90,7 @@ def awaits_consent(partition: PartitionView, view: ClusterView, logs: Logs) -> b
     registered = [node_id for node_id in partition.last_known_elr if node_id in view.fenced]
     if not partition.awaits_log_comparison or not reports or len(reports) < len(registered):
         return False
-    return reports[best_logs(reports)[0]].end_offset < known_end_offset(reports)
+    return bool(lost_offsets(reports, best_logs(reports)[0]))
 
 
 def consent_report(view: ClusterView, logs: Logs, *, everything: bool) -> str:
@@ -99,11 +99,13 @@ def consent_report(view: ClusterView, logs: Logs, *, everything: bool) -> str:
     for partition in view.partitions:
         if awaits_consent(partition, view, logs):
             reports = _reports(partition, view, logs)
-            end_offset = known_end_offset(reports)
             best_id = best_logs(reports)[0]
+            lost = lost_offsets(reports, best_id)
+            end_offset = reports[best_id].end_offset
+            doubt = f" Its records from offset {lost.start} on may never have been committed." if lost.start < end_offset else ""
             lines.append(
-                f"{partition.id} has no leader, because every replica lacks acknowledged records. Its log end offset was {end_offset}, "
-                f"but the best replica, on node {best_id}, now ends at {reports[best_id].end_offset}."
+                f"{partition.id} has no leader, because every replica lacks acknowledged records. Its log end offset was {lost.stop}, "
+                f"{'and' if doubt else 'but'} the best replica, on node {best_id}, now ends at {end_offset}.{doubt}"
             )
     if not lines:
         return ""
@@ -155,8 +157,9 @@ def _loss(partition: PartitionView, view: ClusterView, logs: Logs) -> str:
     if first_offsets := _open_transactions(partition, view, logs):
         elected += f" Transactions would be open from {_noun(len(first_offsets))} {listed(list(map(str, first_offsets)))}."
     if awaits_consent(partition, view, logs):
-        known_end = known_end_offset(reports)
-        return f"{_noun(known_end - end_offset)} {_offsets(end_offset, known_end)}. {elected}"
+        lost = lost_offsets(reports, winner)
+        bound = "at most " if lost.start < end_offset else ""
+        return f"{bound}{_noun(lost.stop - lost.start)} {_offsets(lost.start, lost.stop)}. {elected}"
     absent = [node_id for node_id in partition.awaited if node_id not in reports]
     return f"any records from offset {end_offset} on, which {_any_of(absent)} may have. {elected}"
 
@@ -190,6 +193,7 @@ def _report(log: NotableLog) -> LogReport:
         end_offset=log.end_offset,
         last_epoch=log.last_epoch,
         expected_end_offset=log.expected_end_offset,
+        expected_last_epoch=log.expected_last_epoch,
         unreadable_count=sum(hole.end_offset - hole.start_offset for hole in log.holes),
     )
 

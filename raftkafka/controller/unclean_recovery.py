@@ -5,8 +5,8 @@ become the last known ELR. Each of them then reports the end of its log in its h
 
 Invariants
 - The election waits for every registered member of the last known ELR, because any of them may be the only one with a committed record.
-- The controller elects no log that ends before another one had ended, because that would lose acknowledged records. The partition then has
-  no leader until the missing files are restored, or an operator requests an unclean election.
+- The controller elects no log that ends at a lower offset or in an older leader epoch than another one had ended, because that would lose
+  acknowledged records. The partition then has no leader until the missing files are restored, or an operator requests an unclean election.
 - A report names its broker epoch and the partition's leader epoch. The end of a log does not change while its partition has no leader, so a
   report stays true for as long as both epochs are current. A late or repeated report is therefore harmless.
 - Reports are kept only in memory. A new controller gets them with the next heartbeats.
@@ -84,7 +84,7 @@ def decide_log_reports(image: MetadataImage, request: BrokerHeartbeat, reports: 
             winner = next(filter(can_lead, best_logs(candidates)), None)
             if winner is None or len(candidates) < len(_candidates(image, partition)):
                 continue
-            if candidates[winner].end_offset < known_end_offset(candidates):
+            if lost_offsets(candidates, winner):
                 continue
             target = PartitionTarget(best_log=winner)
             end_offsets = ",".join(f"{node_id}:{each.end_offset}" for node_id, each in candidates.items())
@@ -135,9 +135,24 @@ def best_logs(reports: Mapping[NodeId, LogReport]) -> list[NodeId]:
     return sorted(best, key=lambda node_id: reports[node_id].start_offset + reports[node_id].unreadable_count)
 
 
-def known_end_offset(reports: Mapping[NodeId, LogReport]) -> int:
-    """Returns the highest offset at which a log had ended before it lost its last records, or 0 if no log is known to have lost any."""
-    return max((report.expected_end_offset for report in reports.values()), default=0)
+def lost_offsets(reports: Mapping[NodeId, LogReport], winner: NodeId) -> range:
+    """Returns the offsets that logs have lost at their end, and that the winner may lack too.
+
+    The winner's records do not count if they are from an older leader epoch than the lost ones, because they may never have been committed.
+    """
+    best = reports[winner]
+    losses = []
+    for report in reports.values():
+        may_have_diverged = best.last_epoch < report.expected_last_epoch
+        proven_end_offset = min(best.end_offset, _intact_end_offset(report)) if may_have_diverged else best.end_offset
+        losses.append(range(max(proven_end_offset, best.start_offset), report.expected_end_offset))
+    start_offset = min((loss.start for loss in losses if loss), default=0)
+    return range(start_offset, max((loss.stop for loss in losses if loss), default=0))
+
+
+def _intact_end_offset(report: LogReport) -> int:
+    """Returns where a log's lost records begin. That is unknown if older files, which reach as far, have replaced them."""
+    return report.end_offset if report.end_offset < report.expected_end_offset else report.start_offset
 
 
 def observe_incomplete_logs(image: MetadataImage, request: BrokerHeartbeat) -> list[ObservedEvent]:

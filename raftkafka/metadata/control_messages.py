@@ -90,6 +90,8 @@ class LogReport:
     """Whether the log has a hole whose loss no operator has accepted."""
     awaits_consent: bool = False
     """Whether the replica cannot fetch its records again, because the leader lacks some that it can read."""
+    expected_last_epoch: int = 0
+    """If the log has lost its last records, the leader epoch in which it had ended. It is 0 if that is unknown."""
 
 
 @attrs.frozen(kw_only=True)

@@ -8,7 +8,7 @@ Invariants
 - The bounds never claim more than the log's files hold. They are raised after a write, and lowered before records are removed.
 - The bounds are current only during the host boot that the file names, or together with a clean shutdown marker.
 
-Format: rows of ten 64-bit words in the host's byte order. The first row holds `FORMAT`, a hash of the boot id, and whether the file
+Format: rows of eleven 64-bit words in the host's byte order. The first row holds `FORMAT`, a hash of the boot id, and whether the file
 lists all logs. Every other row holds a topic id (two words), a partition, a `LogState` and the `LogBounds`. The rows of releases 0.5.0 and
 0.6.0 have only the first four and five of the bounds. A file in another format counts as missing. The file has no checksum, which each
 append would have to update. Damage to it can make an intact log look incomplete, but removes no record.
@@ -30,18 +30,18 @@ from raftkafka.base.disk import Disk, MappedWords, write_new_file
 from raftkafka.base.ids import PartitionKey, TopicId
 
 BOUNDS_FILE = "log-bounds"
-FORMAT = int.from_bytes(b"bounds\x00\x03")
+FORMAT = int.from_bytes(b"bounds\x00\x04")
 MIN_ROWS = 16
 UNKNOWN_OFFSET = 1 << 63
 
-_ROW = struct.Struct("=10Q")
+_ROW = struct.Struct("=11Q")
 _ROW_OF_FORMAT = {
     FORMAT: _ROW,
     int.from_bytes(b"bounds\x00\x02"): struct.Struct("=9Q8x"),
     int.from_bytes(b"bounds\x00\x01"): struct.Struct("=8Q"),
 }
 _TOPIC_ID = struct.Struct("=2Q")
-_WORDS_PER_ROW = 10
+_WORDS_PER_ROW = 11
 _LISTS_ALL_LOGS_WORD = 2
 _STATE_WORD = 3
 _START_OFFSET_WORD = 4
@@ -50,6 +50,7 @@ _SEALED_END_OFFSET_WORD = 6
 _SEALED_BYTES_WORD = 7
 _INDEX_CHECKSUM_WORD = 8
 _FIRST_FILE_OFFSET_WORD = 9
+_LAST_EPOCH_WORD = 10
 
 
 class LogState(enum.IntEnum):
@@ -76,6 +77,12 @@ class LogBounds(NamedTuple):
     """The checksum of the transaction indexes from `start_offset` on, or 0 if it is unknown."""
     first_file_offset: int = UNKNOWN_OFFSET
     """The base offset of the oldest segment file, which may be below `start_offset`. Only an operator can have added an older file."""
+    last_epoch: int = 0
+    """The leader epoch of the last record, or 0 if it is unknown. A diverged log can reach `end_offset`, but not this epoch."""
+
+    def without_files(self) -> LogBounds:
+        """Returns the bounds that also hold if the records are in other files."""
+        return LogBounds(self.start_offset, self.end_offset, last_epoch=self.last_epoch)
 
 
 class RecordedLog(NamedTuple):
@@ -98,13 +105,14 @@ class RecordedLogs:
 class BoundsRow:
     """The row of one log. A row without a file records nothing."""
 
-    __slots__ = ("end_offset_index", "number", "words")
+    __slots__ = ("end_offset_index", "last_epoch_index", "number", "words")
 
     def __init__(self, words: MappedWords | None = None, number: int = 0) -> None:
         self.words: MappedWords = [0] * _WORDS_PER_ROW if words is None else words
         self.number = number
         self.end_offset_index = number * _WORDS_PER_ROW + _END_OFFSET_WORD
         """The index in `words` at which an append stores the log end offset."""
+        self.last_epoch_index = number * _WORDS_PER_ROW + _LAST_EPOCH_WORD
 
     def write(self, bounds: LogBounds) -> None:
         """Records the bounds. If the process is killed between two of the stores, the row claims less."""
@@ -113,6 +121,7 @@ class BoundsRow:
         self.words[first + _INDEX_CHECKSUM_WORD] = 0
         self.words[first + _START_OFFSET_WORD] = bounds.start_offset
         self.words[first + _END_OFFSET_WORD] = bounds.end_offset
+        self.words[first + _LAST_EPOCH_WORD] = bounds.last_epoch
         self.words[first + _SEALED_END_OFFSET_WORD] = bounds.sealed_end_offset
         self.words[first + _SEALED_BYTES_WORD] = bounds.sealed_bytes
         self.words[first + _FIRST_FILE_OFFSET_WORD] = bounds.first_file_offset

@@ -300,7 +300,8 @@ class LogManager:
                     raise
                 self._directory_failed(directory, str(error))
                 continue
-            log.damage.expected_end_offset = 0 if is_new else self.verification.bounds_of_missing(key).end_offset
+            if not is_new:
+                log.damage.expect_end(self.verification.bounds_of_missing(key))
             self._add(directory, log)
             if directory_id not in (NO_DIRECTORY_ID, directory.directory_id):
                 self.placement.mark_reassigned(key)

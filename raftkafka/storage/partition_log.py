@@ -247,12 +247,18 @@ class PartitionLog:
         oldest = self._retired[0] if self._retired else self._segments[0]
         return LogBounds(
             start_offset=self.log_start_offset,
-            end_offset=max(self.log_end_offset, self.damage.expected_end_offset),
+            end_offset=self.damage.expected_end_offset or self.log_end_offset,
             sealed_end_offset=sealed_end_offset,
             sealed_bytes=sealed_bytes,
             index_checksum=self._segments.index_checksum(self.log_start_offset),
             first_file_offset=oldest.base_offset if self.knows_files else UNKNOWN_OFFSET,
+            last_epoch=max(self.last_record_epoch, self.damage.expected_last_epoch),
         )
+
+    @property
+    def last_record_epoch(self) -> int:
+        """The leader epoch of the last record. It is -1 if the log is empty or knows no epochs."""
+        return self.epochs.epoch_at(self.log_end_offset - 1) if self.log_start_offset < self.log_end_offset else NO_EPOCH
 
     @property
     def needs_close(self) -> bool:
@@ -323,6 +329,7 @@ class PartitionLog:
         extent = Extent(base_offset, last_offset, len(records), header.max_timestamp)
         try:
             self._write(records, (extent,))
+            self.bounds_row.words[self.bounds_row.last_epoch_index] = leader_epoch
             if leader_epoch != self.epochs.latest_epoch:
                 self.epochs.assign(leader_epoch, base_offset)
             if header.producer_id >= 0:
@@ -655,7 +662,7 @@ class PartitionLog:
         if self._checkpoint_offset <= old[-1].next_offset:
             self._remove_checkpoint()
         self.note_gaps()
-        self.bounds_row.write(LogBounds(self.log_start_offset, self.log_end_offset))
+        self.bounds_row.write(self.bounds.without_files())
         with _OfflineOnFailure(self):
             cleaned = cleaner_swap.swap_in(self._disk, self.directory, old)
             self._segments.replace(old, cleaned)
@@ -881,6 +888,7 @@ class PartitionLog:
         for position, header in found:
             if header.partition_leader_epoch != self.epochs.latest_epoch and header.partition_leader_epoch != NO_EPOCH:
                 self.epochs.assign(header.partition_leader_epoch, header.base_offset)
+                self.bounds_row.write(self.bounds)
             if header.producer_id >= 0 and not self._unsafe_skip_producer_state:
                 marker = read_end_transaction_marker(records, position) if header.attributes & CONTROL_FLAG else None
                 self._note_producer(header, header.base_offset, marker)

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 import pytest
 
 from raftkafka.base.ids import LOST_DIRECTORY_ID, NO_NODE, DirectoryId, NodeId
+from raftkafka.controller.unclean_recovery import lost_offsets
 from raftkafka.metadata.control_messages import AssignedReplica, AssignReplicas, LogReport
 from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest
 from raftkafka.protocol.messages.unregister_broker import UnregisterBrokerRequest
@@ -97,6 +99,23 @@ def test_log_that_lacks_acknowledged_records_is_elected_only_on_request(world: W
     assert world.partition("t").leader == NO_NODE
     world.call(ElectLeadersRequest(election_type=1, topic_partitions=None, timeout_ms=0))
     assert (world.partition("t").leader, world.partition("t").isr) == (3, (3,))
+
+
+@pytest.mark.parametrize(
+    ("winner", "lost"),
+    [
+        ({"end_offset": 100, "last_epoch": 3}, range(0)),
+        ({"end_offset": 100, "last_epoch": 4}, range(0)),
+        ({"end_offset": 80, "last_epoch": 3}, range(80, 100)),
+        ({"end_offset": 120, "last_epoch": 2}, range(50, 100)),
+        ({"start_offset": 100, "end_offset": 100, "last_epoch": -1}, range(0)),
+    ],
+    ids=["same end", "newer epoch", "shorter", "diverged", "empty after retention"],
+)
+def test_only_records_of_the_lost_epoch_replace_a_lost_end(world: World, winner: dict[str, int], lost: range) -> None:
+    of_log = partial(LogReport, topic_id=world.key("t").topic_id, partition=0)
+    reports = {1: of_log(end_offset=50, last_epoch=1, expected_end_offset=100, expected_last_epoch=3), 2: of_log(**winner)}
+    assert lost_offsets(reports, 2) == lost
 
 
 def test_election_waits_for_the_best_log_while_its_broker_is_fenced(world: World) -> None:

@@ -10,7 +10,7 @@ import pytest
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE
 from raftkafka.storage.record_batch import HEADER_SIZE, Record, build_batch
-from tests.simulation.damaged_cluster import DAMAGES, NODES, VALUES, DamagedCluster, overwrite, segment, shorten
+from tests.simulation.damaged_cluster import DAMAGES, DIRECTORY, NODES, VALUES, DamagedCluster, overwrite, segment, shorten
 
 pytestmark = pytest.mark.slow
 
@@ -311,6 +311,43 @@ def test_stale_follower_is_elected_only_with_consent(damage: str) -> None:
     cluster.stop([1])
     cluster.start(1, run_ms=3_000)
     assert cluster.partition.leader == 1, "the accepted loss still counts against the replica"
+
+
+def with_diverged_follower(restart: str) -> DamagedCluster:
+    """Returns a stopped cluster. Node 1 has two uncommitted records where node 2, the last leader, has acknowledged one."""
+    cluster = DamagedCluster((1, 2), min_isr=1)
+    for _ in range(2):
+        batch = build_batch([Record(0, 1_000, None, b"uncommitted")])
+        cluster.log(1).append_as_leader(batch, leader_epoch=cluster.partition.leader_epoch, wall_ms=1_000)
+    cluster.kill([1])
+    cluster.wait(lambda: cluster.partition.isr == (2,))
+    cluster.world.run_for(1_000)
+    cluster.produce(b"new")
+    getattr(cluster, restart)([2])
+    return cluster
+
+
+@pytest.mark.parametrize("restart", ["kill", "stop"])
+@pytest.mark.parametrize("damage", ["directory removed", "last segment removed", "last segment of the other replica"])
+def test_diverged_follower_is_elected_only_with_consent(damage: str, restart: str) -> None:
+    cluster = with_diverged_follower(restart)
+    disk = cluster.machine(2).disk
+    original = {path: disk.read_file(path) for path in disk.files_in(DIRECTORY)}
+    if damage in DAMAGES:
+        DAMAGES[damage](disk)
+    else:
+        disk.replace_file(segment(2), cluster.machine(1).disk.stored_bytes(segment(2)))
+    cluster.start(1, 2, run_ms=8_000)
+    assert cluster.partition.leader == NO_NODE
+    getattr(cluster, restart)([2])
+    cluster.start(2, run_ms=8_000)
+    assert cluster.partition.leader == NO_NODE
+
+    getattr(cluster, restart)([2])
+    for path, data in original.items():
+        disk.replace_file(path, data)
+    cluster.start(2)
+    assert_replicas_have(cluster, [*VALUES, b"new"])
 
 
 def test_partition_that_waits_for_consent_returns_when_the_files_are_restored() -> None:

@@ -127,7 +127,7 @@ def test_hole_ends_when_the_file_is_restored(how: str, damage: str) -> None:
 def test_mark_of_an_earlier_release_does_not_outlive_the_damage(state: int, format_name: bytes, word_count: int) -> None:
     world = filled()
     stop(world, "stopped")
-    header, row = struct.iter_unpack("=10Q", world.disk.read_file(f"data/{BOUNDS_FILE}"))
+    header, row = struct.iter_unpack("=11Q", world.disk.read_file(f"data/{BOUNDS_FILE}"))
     words = (int.from_bytes(format_name), *header[1:word_count], *row[:3], state, *row[4:word_count])
     world.disk.replace_file(f"data/{BOUNDS_FILE}", struct.pack(f"={len(words)}Q", *words))
     world.restart()

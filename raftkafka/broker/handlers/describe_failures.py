@@ -54,6 +54,7 @@ def _notable_logs(services: Services) -> list[NotableLog]:
                 end_offset=report.end_offset,
                 last_epoch=report.last_epoch,
                 expected_end_offset=report.expected_end_offset,
+                expected_last_epoch=report.expected_last_epoch,
                 holes=holes,
                 availability=_availability(services, partition),
                 open_transaction_offsets=_open_transaction_offsets(partition.log),

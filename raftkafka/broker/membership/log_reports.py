@@ -71,6 +71,7 @@ class LogReporter:
             end_offset=log.log_end_offset,
             last_epoch=log.epochs.epoch_at(log.log_end_offset - 1),
             expected_end_offset=log.damage.expected_end_offset,
+            expected_last_epoch=log.damage.expected_last_epoch,
             unreadable_count=sum(hole.end_offset - max(hole.start_offset, log.log_start_offset) for hole in log.damage.holes),
             is_damaged=log.damage.is_damaged,
             awaits_consent=partition.refetch is not None and partition.refetch.awaits_consent,

@@ -48,6 +48,7 @@ class NotableLog:
     availability: int = field(INT8, "0+")
     open_transaction_offsets: list[int] = field(array(INT64), "0+")
     """The first offset of each transaction that would be open if this log led."""
+    expected_last_epoch: int = field(INT64, "0+", tag=0)
 
 
 @message("0", flexible="0+")

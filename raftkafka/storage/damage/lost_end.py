@@ -6,6 +6,7 @@ Until then, the transaction index keeps the entries of the abort markers that we
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError, DiskError, ErrorCode
+from raftkafka.storage.bounds_file import LogBounds
 from raftkafka.storage.damage.markers import marker_of
 from raftkafka.storage.index import AbortedTransaction
 from raftkafka.storage.partition_log import PartitionLog
@@ -31,7 +32,7 @@ def accept_end(log: PartitionLog, *, leader_epoch: int | None) -> None:
     except DiskError as error:
         log.failed(error)
         raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, str(error)) from error
-    log.damage.expected_end_offset = 0
+    log.damage.expect_end(LogBounds())
     log.bounds_row.write(log.bounds)
     if leader_epoch is None:
         return

@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 
 from raftkafka.base.disk import Disk
+from raftkafka.storage.bounds_file import LogBounds
 from raftkafka.storage.damage.holes import Hole
 from raftkafka.storage.segments import SegmentList
 
@@ -24,6 +25,7 @@ class LogDamage:
         "_disk",
         "_segments",
         "expected_end_offset",
+        "expected_last_epoch",
         "holes",
         "is_restored",
         "is_unconfirmed",
@@ -39,6 +41,8 @@ class LogDamage:
         """Whether a read has found corrupt data, so that the log may have other holes than these."""
         self.expected_end_offset = 0
         """If the log has lost its last records, the offset at which it had ended. It is 0 again once the log continues."""
+        self.expected_last_epoch = 0
+        """The leader epoch of the last of those records, or 0 if it is unknown."""
         self.is_unconfirmed = False
         """Whether the files are not those that this broker wrote, and the log has neither led nor matched a leader's log since."""
         self.is_restored = False
@@ -78,6 +82,11 @@ class LogDamage:
     def hole_at(self, offset: int) -> Hole | None:
         """Returns the hole that contains `offset`, or None."""
         return next((hole for hole in self.holes if hole.start_offset <= offset < hole.end_offset), None)
+
+    def expect_end(self, bounds: LogBounds) -> None:
+        """Records where the log had ended before it lost its last records. Empty bounds mean that none are missing."""
+        self.expected_end_offset = bounds.end_offset
+        self.expected_last_epoch = bounds.last_epoch
 
     def suspect(self, reason: str) -> None:
         """Requests an examination of the whole log, because a read has found corrupt data."""

@@ -107,7 +107,8 @@ class LogVerification:
             bounds = LogBounds(start_offset=0 if recorded is None else recorded.start_offset)
         elif recorded is None:
             end_offset = (directory.high_watermarks if directory.clean else directory.recovery_points).get(place, 0)
-            bounds = LogBounds(directory.log_start_offsets.get(place, 0), end_offset)
+            last_epoch = max((row.bounds.last_epoch for row in self._previous_rows(key)), default=0)
+            bounds = LogBounds(directory.log_start_offsets.get(place, 0), end_offset, last_epoch=last_epoch)
         else:
             bounds = recorded
         return Expectation(
@@ -116,7 +117,7 @@ class LogVerification:
             knows_start=recorded is not None or bounds.start_offset < bounds.end_offset,
             knows_end=bounds is recorded,
             may_be_torn=not (directory.clean or self.was_killed or self._current(directory) is not None),
-            needs_scan=any(state in _SCAN_STATES for state in self._previous_states(key)),
+            needs_scan=any(row.state in _SCAN_STATES for row in self._previous_rows(key)),
         )
 
     def verify(self, directory: LogDirectory, log: PartitionLog, expected: Expectation | None) -> None:
@@ -125,7 +126,7 @@ class LogVerification:
             return
         if log.offline_reason is not None:
             self.incomplete[log.key] = None
-            log.damage.expected_end_offset = expected.bounds.end_offset
+            log.damage.expect_end(expected.bounds)
             log.knows_files = False
             return
         if (reason := self._why_incomplete(directory, log, expected)) is not None:
@@ -167,8 +168,7 @@ class LogVerification:
     def bounds_of_missing(self, key: PartitionKey) -> LogBounds:
         """Returns the offsets that the previous process recorded for a log that is now in no directory. They are 0 if unknown."""
         found = (self._recorded_bounds(directory, key) for directory in self._previous if not self.is_live_copy)
-        bounds = next(filter(None, found), LogBounds())
-        return LogBounds(bounds.start_offset, bounds.end_offset)
+        return next(filter(None, found), LogBounds()).without_files()
 
     def reported(self) -> None:
         """Records that every replica has a log, and that the controller knows about the incomplete ones."""
@@ -210,8 +210,11 @@ class LogVerification:
     def _why_incomplete(self, directory: LogDirectory, log: PartitionLog, expected: Expectation) -> str | None:
         """Returns why the log may lack records at its end, or None."""
         if expected.knows_start and log.log_end_offset < expected.bounds.end_offset:
-            log.damage.expected_end_offset = expected.bounds.end_offset
+            log.damage.expect_end(expected.bounds)
             return f"the log ends at offset {log.log_end_offset} instead of {log.damage.expected_end_offset}"
+        if expected.knows_end and not log.damage.holes and 0 <= log.last_record_epoch < expected.bounds.last_epoch:
+            log.damage.expect_end(expected.bounds)
+            return f"the log ends in leader epoch {log.last_record_epoch} instead of {expected.bounds.last_epoch}"
         # A kill can leave one append unrecorded, but that needs no scan.
         if expected.knows_end and log.damage.is_unconfirmed and 0 < expected.bounds.end_offset < log.log_end_offset:
             return f"the log ends at offset {log.log_end_offset} instead of {expected.bounds.end_offset}"
@@ -219,7 +222,7 @@ class LogVerification:
         for hole in log.damage.unaccepted_holes:
             if hole.end_offset > high_watermark:
                 return f"the log cannot read the offsets {hole}, which may be uncommitted"
-        if any(state in _INCOMPLETE_STATES for state in self._previous_states(log.key)):
+        if any(row.state in _INCOMPLETE_STATES for row in self._previous_rows(log.key)):
             return "an earlier process could not prove the log complete"
         if expected.knows_end or self.is_live_copy:
             return None
@@ -227,9 +230,9 @@ class LogVerification:
             return f"{BOUNDS_FILE} does not list the log" if log.log_end_offset else None
         return f"the previous process was killed and left no {BOUNDS_FILE} file" if self.was_killed and not directory.clean else None
 
-    def _previous_states(self, key: PartitionKey) -> list[LogState]:
-        """Returns the states that the previous process recorded for a log. Unlike its bounds, they count after a reboot too."""
-        return [previous.logs[key].state for previous in self._previous.values() if key in previous.logs]
+    def _previous_rows(self, key: PartitionKey) -> list[RecordedLog]:
+        """Returns what the previous process recorded for a log, even before a reboot. The offsets may then be out of date."""
+        return [previous.logs[key] for previous in self._previous.values() if key in previous.logs]
 
     def _current(self, directory: LogDirectory) -> RecordedLogs | None:
         """Returns the previous file of a directory, unless a reboot may have undone updates of it."""
@@ -242,7 +245,7 @@ class LogVerification:
             previous = self._current(each)
             if previous is not None and key in previous.logs:
                 bounds = previous.logs[key].bounds
-                return bounds if each is directory else LogBounds(bounds.start_offset, bounds.end_offset)
+                return bounds if each is directory else bounds.without_files()
         return None
 
     def _rows_of(self, directory: LogDirectory) -> dict[PartitionKey, RecordedLog]:

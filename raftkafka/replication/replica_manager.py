@@ -35,7 +35,7 @@ from raftkafka.replication.fetch_service import FetchService
 from raftkafka.replication.fetcher import FetcherPool, LeaderFetcher
 from raftkafka.replication.isr_proposals import IsrProposals
 from raftkafka.replication.markers import MarkerEntry, MarkerService
-from raftkafka.replication.offset_queries import list_offset, offset_for_leader_epoch
+from raftkafka.replication.offset_queries import MAX_TIMESTAMP, list_offset, offset_for_leader_epoch
 from raftkafka.replication.partition import IsrProposal, Leader, Partition
 from raftkafka.replication.ports import Logs
 from raftkafka.replication.produce import ProduceService
@@ -279,7 +279,7 @@ class ReplicaManager:
         """Serves ListOffsets. A client (`replica_id` below 0) sees only committed offsets."""
         partition = self._replicas.find(key)
         partition.check_leader_epoch(current_leader_epoch)
-        if timestamp >= 0 and partition.leader is not None:
+        if (timestamp >= 0 or timestamp == MAX_TIMESTAMP) and partition.leader is not None:
             require_no_wait(self._replicas, partition, partition.log.log_start_offset)
         unsafe_ignore_lag = self._replicas.unsafe_skips(Rule.LATEST_AFTER_CATCH_UP)
         return list_offset(

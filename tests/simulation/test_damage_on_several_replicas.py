@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 from itertools import permutations
+from unittest import mock
 
 import attrs
 import pytest
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE
+from raftkafka.metadata.damage_marks import Mark
+from raftkafka.replication.offset_queries import MAX_TIMESTAMP
+from raftkafka.storage.damage.state import LogDamage
 from raftkafka.storage.record_batch import HEADER_SIZE, Record, build_batch
 from tests.simulation.damaged_cluster import DAMAGES, DIRECTORY, NODES, VALUES, DamagedCluster, overwrite, segment, shorten
 
@@ -522,6 +526,23 @@ def test_consent_does_not_cover_the_holes_of_a_follower_that_leads_later() -> No
     assert cluster.partition.leader == 2 and cluster.log(2).damage.is_damaged
 
 
+def test_consent_does_not_cover_the_holes_that_the_next_process_finds() -> None:
+    cluster = DamagedCluster((1,), min_isr=1)
+    cluster.stop([1])
+    DAMAGES["middle segment removed"](cluster.machine(1).disk)
+    cluster.start(1, run_ms=5_000)
+    with mock.patch.object(LogDamage, "accept_loss"):  # The process exits before it has stored the consent.
+        cluster.elect_uncleanly()
+        cluster.world.run_for(1_000)
+        assert cluster.partition.marks == ((1, Mark.LOSS_ACCEPTED),)
+        cluster.kill([1])
+    DAMAGES["first segment zeroed"](cluster.machine(1).disk)
+    cluster.start(1, run_ms=8_000)
+    assert cluster.partition.leader == 1 and cluster.log(1).damage.is_damaged
+    cluster.elect_uncleanly()
+    assert_replicas_have(cluster, VALUES[8:])
+
+
 def test_follower_remembers_its_lost_end_until_a_leader_responds() -> None:
     """The metadata names a dead leader until its session expires."""
     cluster = DamagedCluster((1, 2))
@@ -543,8 +564,9 @@ def test_consumer_waits_before_a_hole_while_an_intact_replica_may_return() -> No
     partition = replicas.led_partition(cluster.key)
     with pytest.raises(ApiError, match="cannot read"):
         replicas.read_led(partition, 0, end_offset=1, max_bytes=1 << 20)
-    with pytest.raises(ApiError, match="cannot read"):
-        replicas.list_offsets(cluster.key, 1_000, current_leader_epoch=-1, isolation_level=0, replica_id=-1)
+    for timestamp in (1_000, MAX_TIMESTAMP):
+        with pytest.raises(ApiError, match="cannot read"):
+            replicas.list_offsets(cluster.key, timestamp, current_leader_epoch=-1, isolation_level=0, replica_id=-1)
     assert cluster.consumed(start_offset=8) == [*VALUES[8:], b"new"]
 
 

@@ -240,14 +240,14 @@ def _back_up_next_offset(state: RaftState, replica: Replica, response: AppendRes
     """
     epoch, end_offset = state.log.end_offset_for(response.diverging_epoch)
     next_offset = min(end_offset, response.diverging_end_offset) if epoch == response.diverging_epoch else end_offset
-    next_offset = min(next_offset, response.base_offset - 1)
+    next_offset = min(next_offset, max(response.base_offset - 1, 0))  # A request from an older epoch is rejected even at offset 0.
     if response.diverging_epoch < state.log.start_epoch:
         next_offset = min(next_offset, state.log.start_offset - 1)
     if state.log.start_offset <= next_offset < state.log.end_offset:
         next_offset = state.log.batch_start(next_offset)  # A request that starts inside a batch could commit only a part of it.
     state.observe("next-offset-lowered", replica=replica.node_id, start_offset=response.base_offset, to=next_offset)
     replica.next_offset = next_offset
-    replica.match_offset = min(replica.match_offset, max(next_offset, 0))
+    replica.match_offset = min(replica.match_offset, next_offset)
     replica.probing = True
     replica.probe_sent = False
     replica.in_flight.clear()

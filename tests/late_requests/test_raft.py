@@ -246,6 +246,19 @@ def test_late_rejection_does_not_make_the_leader_resend_from_inside_a_batch(clus
     assert cluster.replica(3).next_offset == batch_start
 
 
+@covers(AppendResponse)
+def test_late_rejection_of_the_first_entry_does_not_make_the_leader_back_up_before_offset_zero(cluster: Cluster) -> None:
+    first = next(each for each in cluster.copies(AppendRequest) if each[1] == 3)
+    cluster.move_leadership_away_and_back()
+    cluster.redeliver(first)
+    rejection = cluster.queue.pop()
+    cluster.script("propose 1 c", "deliver")
+
+    cluster.redeliver(rejection)
+    cluster.script("propose 1 d", "live 1000")
+    assert cluster.members[NodeId(3)].values == list("abcd")
+
+
 @covers(ObserveRequest)
 def test_request_of_an_observer_that_has_become_a_voter_keeps_its_progress(cluster: Cluster) -> None:
     cluster.script("add-voter 1 4", "live 1000")

@@ -251,12 +251,15 @@ class RaftNode:
         """Asks the hinted leader for the log. This node may not know that leader, or the leader may no longer count this
         node as a voter.
 
-        Late or repeated copy: A hint from an older epoch is ignored, and so is any hint while this node follows a leader. Otherwise it
-        costs one `ObserveRequest`, because a hint never changes the epoch or the leader.
+        A hint from an older epoch can be current, because a removed voter may have reached an epoch that no other node has heard of.
+
+        Late or repeated copy: A hint is ignored while this node follows a leader, and so is one from an older epoch if this node asks that
+        leader anyway. Otherwise it costs one `ObserveRequest`, because a hint never changes the epoch or the leader.
         """
         state = self.state
         leader_id = NodeId(hint.leader_id)
-        if isinstance(state.role, Unattached | Prospective) and hint.epoch >= state.epoch and leader_id != state.node_id:
+        is_useful = hint.epoch >= state.epoch or state.may_campaign or leader_id not in state.voters
+        if isinstance(state.role, Unattached | Prospective) and is_useful and leader_id != state.node_id:
             voters = decode_voters(hint.voters)
             if leader_id not in state.voters and leader_id in voters and state.hinted_voters != voters:
                 state.hinted_voters = voters

@@ -14,6 +14,7 @@ from raftkafka.raft.node import NotLeader, RaftNode
 from raftkafka.raft.roles import Leader
 from raftkafka.raft.voters import Voter, VoterHistory, decode_voters, encode_voters
 from tests.raft.config import RAFT_CONFIG
+from tests.raft.test_rejoining import started
 
 ONE, TWO, THREE = NodeId(1), NodeId(2), NodeId(3)
 OWN = b"d" * 16
@@ -150,3 +151,11 @@ def test_remove_voter_requires_live_majority_of_remaining_voters() -> None:
     assert rejection_reason(lambda: node.remove_voter(THREE, None, 9_000)) is VoterChangeError.NO_MAJORITY_LEFT
     node.remove_voter(THREE, None, 2_000)
     assert list(node.state.voters) == [ONE, TWO]
+
+
+def test_removed_voter_in_a_higher_epoch_than_the_leader_catches_up() -> None:
+    """Node 3 has missed its removal, and no other node has heard of its epoch. The voters reject its pre-votes and name their leader."""
+    cluster = started("cluster 3; elect 1; isolate 3; remove-voter 1 3; propose 1 a; live 15000")
+    cluster.state(3).become_unattached(2, deadline_ms=cluster.now_ms + 100, reason="a failed election")
+    cluster.do("heal; live 5000")
+    assert cluster.members[THREE].values == ["a"]

@@ -90,3 +90,8 @@ def test_failure_repeats_with_its_seed_and_lists_the_last_operations() -> None:
     assert first is not None and second is not None
     assert (first.text, first.__notes__) == (second.text, second.__notes__)
     assert "registers after an unclean shutdown" in first.__notes__[0]
+
+
+def test_restarted_broker_of_the_replication_search_does_not_repeat_its_directory_names() -> None:
+    """In this seed two processes of one broker each set a log of the same partition aside, under a random name."""
+    SEARCHES["replication"].run(231576970, NO_RULES)

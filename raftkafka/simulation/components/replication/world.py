@@ -91,6 +91,8 @@ class Node:
     observed: list[ObservedEvent] = attrs.field(factory=list)
     outputs: list[values.ReplicaOutput] = attrs.field(factory=list)
     links: dict[NodeId, int] = attrs.field(factory=dict)
+    log_rng: random.Random = attrs.Factory(lambda node: random.Random(node.node_id), takes_self=True)
+    """All processes of the node share this generator, because a new process must not repeat the random names of directories."""
     scheduler: CooperativeScheduler = attrs.field(init=False)
     logs: LogManager = attrs.field(init=False)
     manager: ReplicaManager = attrs.field(init=False)
@@ -98,7 +100,7 @@ class Node:
     def start(self) -> None:
         """Starts a new process on the existing disk."""
         self.scheduler = CooperativeScheduler()
-        self.logs = LogManager(disk=self.disk, log_dirs=self.log_dirs, settings=self.log_settings, rng=random.Random(self.node_id))
+        self.logs = LogManager(disk=self.disk, log_dirs=self.log_dirs, settings=self.log_settings, rng=self.log_rng)
         self.logs.load(START_MS)
         self.manager = ReplicaManager(
             node_id=self.node_id,

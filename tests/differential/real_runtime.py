@@ -116,6 +116,9 @@ class RealRuntime:
     def sleep(self, duration_ms: int) -> None:
         time.sleep(duration_ms / 1_000)
 
+    def isolate(self, node_id: int) -> None:
+        raise NotImplementedError("real processes run no case with an isolated node")
+
     def limit_space(self, node_id: int, free_bytes: int | None) -> None:
         assert free_bytes is None
 

@@ -14,7 +14,7 @@ from pathlib import Path
 import attrs
 import pytest
 
-from raftkafka.simulation.disk_cases.cases import Action, Case
+from raftkafka.simulation.disk_cases.cases import Action, Case, WriteUncommitted
 from raftkafka.simulation.disk_cases.draw import draw_case
 from raftkafka.simulation.disk_cases.run import CaseRun
 from raftkafka.simulation.world import Violation
@@ -29,8 +29,9 @@ MAX_NODES = 3
 
 
 def is_comparable(case: Case) -> bool:
-    """Real processes cannot lose power or fill a disk. A recovery among the steps includes checks that Apache Kafka need not pass."""
-    return not case.has_power_failure and case.node_count <= MAX_NODES and not {Action.FILL_DISKS, Action.RECOVER} & set(case.steps)
+    """Real processes cannot lose power, fill a disk or be isolated. A recovery step has checks that Apache Kafka need not pass."""
+    is_simulated_only = case.has_power_failure or any(isinstance(step, WriteUncommitted) for step in case.steps)
+    return not is_simulated_only and case.node_count <= MAX_NODES and not {Action.FILL_DISKS, Action.RECOVER} & set(case.steps)
 
 
 def sample() -> list[int]:

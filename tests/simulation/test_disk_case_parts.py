@@ -7,7 +7,19 @@ import pytest
 
 from raftkafka.base.ids import id_to_text
 from raftkafka.simulation.disk import DiskFull, SimDisk
-from raftkafka.simulation.disk_cases.cases import Action, Damage, Operation, Place, Reassign, RestoreStrayLog, Shutdown, Start, Stop, Undo
+from raftkafka.simulation.disk_cases.cases import (
+    Action,
+    Damage,
+    Operation,
+    Place,
+    Reassign,
+    RestoreStrayLog,
+    Shutdown,
+    Start,
+    Stop,
+    Undo,
+    WriteUncommitted,
+)
 from raftkafka.simulation.disk_cases.draw import draw_case
 from raftkafka.simulation.disk_cases.ledger import Ledger, Outcome
 from raftkafka.simulation.disk_cases.operations import Disks
@@ -51,7 +63,7 @@ def test_seeds_cover_every_choice() -> None:
     assert {len({step.node_id for step in case.steps if isinstance(step, Damage)}) for case in cases} >= {1, 2, 3}
     last_starts = {tuple(step.node_ids for step in case.steps if isinstance(step, Start))[-3:] for case in cases}
     assert {((1,), (2,), (3,)), ((3,), (2,), (1,)), ()} <= last_starts
-    assert {type(step) for step in steps} >= {Undo, Reassign, RestoreStrayLog}
+    assert {type(step) for step in steps} >= {Undo, Reassign, RestoreStrayLog, WriteUncommitted}
     assert set(steps) >= set(Action)
     assert any(case.is_compacted for case in cases)
 

@@ -81,6 +81,17 @@ class Write:
 
 
 @attrs.frozen(kw_only=True)
+class WriteUncommitted:
+    """Isolates the leader from the other nodes until it stops, and produces batches to it with acks=1."""
+
+    node_id: int
+    batch_count: int
+
+    def __str__(self) -> str:
+        return f"isolate node {self.node_id}, and give it {self.batch_count} uncommitted {'batch' if self.batch_count == 1 else 'batches'}"
+
+
+@attrs.frozen(kw_only=True)
 class EndTransaction:
     producer: int
     commits: bool
@@ -192,7 +203,21 @@ class Action(enum.StrEnum):
     RECOVER = "recover the cluster, and give up the records that the leader lacks"
 
 
-Step = Write | EndTransaction | MoveLeader | Backup | Stop | Start | Wait | Damage | Undo | Reassign | RestoreStrayLog | Action
+Step = (
+    Write
+    | WriteUncommitted
+    | EndTransaction
+    | MoveLeader
+    | Backup
+    | Stop
+    | Start
+    | Wait
+    | Damage
+    | Undo
+    | Reassign
+    | RestoreStrayLog
+    | Action
+)
 
 
 @attrs.frozen(kw_only=True)

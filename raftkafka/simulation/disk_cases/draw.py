@@ -31,6 +31,7 @@ from raftkafka.simulation.disk_cases.cases import (
     Undo,
     Wait,
     Write,
+    WriteUncommitted,
 )
 
 T = TypeVar("T")
@@ -152,7 +153,8 @@ def _during_compaction(layout: Case, rng: random.Random) -> Case:
     steps += [Write(batch_count=8), *[Write(batch_count=5), Write(batch_count=1, deletes_keys=True)] * 4, Write(batch_count=18)]
     if len(layout.replicas) > layout.min_isr and rng.random() < 0.7:  # The others remove tombstones that this replica still needs.
         cleaning = Wait(duration_ms=backoff_ms + 700)
-        steps += [*_stops([damages[0].node_id], rng), cleaning, Write(batch_count=18), cleaning]
+        steps += [*_uncommitted_tail(layout, damages[0].node_id), *_stops([damages[0].node_id], rng)]
+        steps += [cleaning, Write(batch_count=18), cleaning]
     stopped = sorted({damages[0].node_id, *_nodes_to_stop(layout, damages, rng)})
     return _case(layout, _without_power_failures([*steps, *_stops(stopped, rng), *damages, *_starts(stopped, rng)]))
 
@@ -353,9 +355,11 @@ def _outage(
     steps: list[Step] = []
     stale = _stale_replicas(layout, rng)
     for count, node_id in enumerate(stale, start=1):
-        steps += [Stop(node_ids=(node_id,), shutdown=_weighted(SHUTDOWNS, rng)), Action.WAIT_UNTIL_HEALTHY]
-        if len(layout.replicas) - count >= layout.min_isr:
-            steps += _writes(rng)
+        stop = (Stop(node_ids=(node_id,), shutdown=_weighted(SHUTDOWNS, rng)), Action.WAIT_UNTIL_HEALTHY)
+        can_write = len(layout.replicas) - count >= layout.min_isr
+        steps += [*_uncommitted_tail(layout, node_id), *stop, *_writes(rng)] if can_write else stop
+    if any(isinstance(step, WriteUncommitted) for step in steps):
+        damages = [*_lost_ends(layout, stale), *damages]
     stopped = [node_id for node_id in _nodes_to_stop(layout, damages, rng) if node_id not in stale]
     return [*steps, *before_stops, *_stops(stopped, rng), *damages, *before_starts, *_starts([*stale, *stopped], rng)]
 
@@ -364,6 +368,19 @@ def _stale_replicas(layout: Case, rng: random.Random) -> list[int]:
     """Returns the replicas that stop early."""
     most = min(len(layout.replicas) - 1, layout.node_count // 2)
     return rng.sample(layout.replicas, rng.randint(1, most)) if most and rng.random() < 0.4 else []
+
+
+def _uncommitted_tail(layout: Case, node_id: int) -> list[Step]:
+    """May let a replica lead and append uncommitted batches before it stops early. The later writes then make its log diverge."""
+    batch_count = random.Random(f"{layout.seed}/tail/{node_id}").choice((0, 1, 4, 12, 12))
+    return [MoveLeader(node_id=node_id), WriteUncommitted(node_id=node_id, batch_count=batch_count)] if batch_count else []
+
+
+def _lost_ends(layout: Case, stale: Sequence[int]) -> list[Damage]:
+    """May remove the newest segments of the other replicas. Other damage rarely makes a diverged log look like the best one."""
+    segment_count = random.Random(f"{layout.seed}/ends").choice((0, 0, 1, 2))
+    others = [node_id for node_id in layout.replicas if node_id not in stale] * segment_count
+    return [Damage(node_id=node_id, operation=Operation.REMOVE, place=Place.SEGMENT, which=0.999) for node_id in others]
 
 
 def _nodes_to_stop(layout: Case, damages: Sequence[Damage], rng: random.Random) -> list[int]:

@@ -14,7 +14,7 @@ from raftkafka.protocol.messages.produce import PartitionProduceData, ProduceReq
 from raftkafka.simulation.disk_cases.cases import TOPIC, TRANSACTION_STATE
 from raftkafka.simulation.disk_cases.ledger import Ledger, Outcome, Transaction
 from raftkafka.simulation.disk_cases.runtime import wait_until
-from raftkafka.simulation.disk_cases.stored_logs import batch_at
+from raftkafka.simulation.disk_cases.stored_logs import BatchId, batch_at
 from raftkafka.simulation.disk_cases.wire import REQUEST_TIMEOUT_MS, RETRIABLE, Wire, error_of
 from raftkafka.storage.record_batch import Record, build_batch, decode_records
 
@@ -57,17 +57,24 @@ class Producer:
 
     def send(self, batch: bytes | bytearray, transaction: Transaction | None = None, *, version: int | None = None) -> None:
         """Produces a batch, and enters it into the ledger. Raises `ProducerFailed`."""
+        self._ledger.acknowledged(self._produce(batch, transaction, acks=-1, version=version))
+
+    def write_uncommitted(self) -> BatchId:
+        """Writes one batch with acks=1, which promises nothing. Raises `ProducerFailed`."""
+        return self._produce(build_batch(self.next_records()), None, acks=1)
+
+    def _produce(self, batch: bytes | bytearray, transaction: Transaction | None, *, acks: int, version: int | None = None) -> BatchId:
         parsed = batch_at(bytes(batch), 0)
         assert parsed is not None
         self._ledger.sent(parsed, transaction, decode_records(batch)[0])
         request = ProduceRequest(
             transactional_id=None if transaction is None else transaction.transactional_id,
-            acks=-1,
+            acks=acks,
             timeout_ms=REQUEST_TIMEOUT_MS // 2,
             topic_data=[TopicProduceData(name=TOPIC, partition_data=[PartitionProduceData(index=0, records=batch)])],
         )
         result = self._wire.retry(TOPIC, ApiKey.PRODUCE, request, lambda each: each.responses[0].partition_responses[0], version=version)
-        self._ledger.acknowledged((_checked(result, "Produce").base_offset, parsed.crc))
+        return _checked(result, "Produce").base_offset, parsed.crc
 
 
 class TransactionalProducer:

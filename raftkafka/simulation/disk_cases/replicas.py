@@ -22,6 +22,10 @@ class Replicas:
     def __init__(self, case: Case, runtime: Runtime, topic_ids: Mapping[str, bytes]) -> None:
         self.after_damage: Mapping[str, Logs] = {topic: dict.fromkeys(case.node_ids, StoredLog()) for topic in TOPICS}
         """The logs after the last change to the disks, by topic."""
+        self.uncommitted: set[BatchId] = set()
+        """The batches that only an isolated leader has appended. `read` omits them, so a diverged replica counts as a stale one."""
+        self.buried_tail_offset: int | None = None
+        """The offset of the first of them, if the damage has put some into the middle of a log. A follower compares only its log's end."""
         self._case = case
         self._topic_ids = topic_ids
         self._runtime = runtime
@@ -78,6 +82,10 @@ class Replicas:
             fsynced_end_offset = self._recovery_points.get(node_id, {}).get(TOPIC, 0) if node_id in self._damaged else 0
             offsets.update(each.marker_offset for each in before[TOPIC][node_id].aborted if each.marker_offset < fsynced_end_offset)
             offsets.difference_update(each.marker_offset for each in after[TOPIC][node_id].aborted)
+        for node_id in self._case.node_ids if self.uncommitted else ():
+            ids = read_log(self._runtime.files(node_id), TOPIC, self._topic_ids[TOPIC]).ids
+            if ids & self.uncommitted and max(ids) not in self.uncommitted:
+                self.buried_tail_offset = min(self.uncommitted)[0]
         self.after_damage = after
         for topic in TOPICS:
             self._ever_stored[topic] |= readable_ids(before[topic])
@@ -118,8 +126,9 @@ class Replicas:
         }
 
     def note_recovery(self) -> None:
-        """Forgets the batches that the cluster has given up, because new ones reuse their offsets."""
+        """Forgets the batches that the cluster has given up, because new ones reuse their offsets. The remaining ones are committed."""
         self._has_given_up_records = self.may_have_lost_records(TOPIC)
+        self.uncommitted.clear()
         self._ever_stored[TOPIC] = readable_ids(self.read(TOPIC))
 
     def may_have_lost_records(self, topic: str) -> bool:
@@ -131,7 +140,8 @@ class Replicas:
 
     def _read(self, node_id: int, topic: str) -> StoredLog:
         log = read_log(self._runtime.files(node_id), topic, self._topic_ids[topic])
-        log = log.without({each.id for each in log.batches if self._epochs.setdefault(each.id, each.leader_epoch) != each.leader_epoch})
+        corrupt = {each.id for each in log.batches if self._epochs.setdefault(each.id, each.leader_epoch) != each.leader_epoch}
+        log = log.without(corrupt | self.uncommitted)
         return log.before(self._truncation_offset(node_id, topic)) if node_id in self._recovery_points else log
 
     def _truncation_offset(self, node_id: int, topic: str) -> int:

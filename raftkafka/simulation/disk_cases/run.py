@@ -36,6 +36,7 @@ from raftkafka.simulation.disk_cases.cases import (
     Undo,
     Wait,
     Write,
+    WriteUncommitted,
 )
 from raftkafka.simulation.disk_cases.consumer import Consumer, Reading
 from raftkafka.simulation.disk_cases.ledger import Ledger
@@ -145,6 +146,9 @@ class CaseRun:
                     else:
                         self._transactional[step.producer].write()
                 self._replicas.note_write()
+            case WriteUncommitted():
+                self._runtime.isolate(step.node_id)
+                self._replicas.uncommitted.update(self._producer.write_uncommitted() for _ in range(step.batch_count))
             case EndTransaction():
                 self._transactional[step.producer].end(commits=step.commits)
             case MoveLeader():
@@ -234,6 +238,7 @@ class CaseRun:
         after = {topic: self._replicas.read(topic) for topic in TOPICS}
         self.ledger.damaged(before=before[TOPIC], after=after[TOPIC])
         self._replicas.note_change(before=before, after=after)
+        self._release_buried_batches()
 
     # The recovery
 
@@ -253,6 +258,11 @@ class CaseRun:
             before = self._replicas.after_damage[TOPIC]
             self._replicas.keep_only(self._admin.replicas)
             self.ledger.damaged(before=before, after=self._replicas.after_damage[TOPIC])
+        self._release_buried_batches()
+
+    def _release_buried_batches(self) -> None:
+        if (offset := self._replicas.buried_tail_offset) is not None:
+            self.ledger.release(lambda batch_id: batch_id[0] >= offset)
 
     def _consent(self, topic: str) -> None:
         """Checks that the cluster needs the consent and that a leader serves what it can, and then runs an unclean election."""

@@ -51,6 +51,9 @@ class Runtime(Protocol):
     def stop(self, node_ids: Sequence[int], shutdown: Shutdown) -> None:
         """Stops nodes, and waits until they have exited."""
 
+    def isolate(self, node_id: int) -> None:
+        """Drops the traffic between a node and all other nodes, until the next `stop` has ended. Clients still reach the node."""
+
     def is_running(self, node_id: int) -> bool: ...
 
     def exit_reason(self, node_id: int) -> str:

@@ -92,6 +92,12 @@ class SimulatedRuntime:
             raise Violation(f"the nodes {list(filter(self.is_running, node_ids))} do not shut down", invariant="progress")
         for node_id in node_ids:
             self._disconnect(node_id)
+        self.world.network.heal_all()
+
+    def isolate(self, node_id: int) -> None:
+        for other in sorted(self.world.machines.keys() - {f"n{node_id}"}):
+            self.world.network.cut(f"n{node_id}", other)
+            self.world.network.cut(other, f"n{node_id}")
 
     def is_running(self, node_id: int) -> bool:
         return self._machine(node_id).process is not None

@@ -143,9 +143,9 @@ def marker(*, commits: bool) -> Batch:
     return Batch(position=0, size_bytes=0, base_offset=2, end_offset=3, crc=1, producer_id=PRODUCER_ID, commits=commits)
 
 
-def ledger_with(outcome: Outcome) -> Ledger:
+def ledger_with(outcome: Outcome, *, witnesses: tuple[int, ...] = ()) -> Ledger:
     """The batch `FIRST` is in no transaction, and `SECOND` in one with this outcome."""
-    ledger = Ledger()
+    ledger = Ledger(witnesses=witnesses)
     transaction = ledger.begin("producer", producer_id=PRODUCER_ID, version=1)
     for batch, owner in ((FIRST, None), (SECOND, transaction)):
         ledger.sent(batch, owner, Record(0, 1, b"key", b"value"))
@@ -180,6 +180,15 @@ def test_batch_that_no_consumer_needs_must_still_stay_on_a_disk(reason: str) -> 
     ledger.require_kept({1: leader, 2: log_of(FIRST)}, "now")
     with pytest.raises(Violation, match="no readable record is destroyed"):
         ledger.require_kept({1: leader, 2: leader}, "now")
+
+
+def test_destroyed_batch_of_a_witness_may_vanish_only_with_consent() -> None:
+    ledger, rest = ledger_with(Outcome.COMMITTED, witnesses=(1,)), log_of(FIRST)
+    ledger.damaged(before={1: log_of(FIRST, SECOND)}, after={1: rest})
+    with pytest.raises(Violation, match="no record is lost without consent"):
+        ledger.require_consent([FIRST], rest, "now")
+    ledger.accept_loss(rest, after_damage=rest)
+    ledger.require_consent([FIRST], rest, "now")
 
 
 def test_batch_that_no_producer_has_sent_is_rejected() -> None:

@@ -251,6 +251,15 @@ class Case:
         return any(isinstance(step, Stop) and step.shutdown is Shutdown.POWER_FAILURE for step in self.steps)
 
     @property
+    def witnesses(self) -> set[int]:
+        """The nodes that must notice if their replica loses records, and make the partition wait. A single replica never waits."""
+        assignments = [self.replicas, *(step.node_ids for step in self.steps if isinstance(step, Reassign))]
+        if self.has_power_failure or min(map(len, assignments)) == 1:
+            return set()
+        unaware = {step.node_id for step in self.steps if isinstance(step, Damage) and not step.place.is_in_partition}
+        return set(assignments[-1]) - unaware
+
+    @property
     def broker_configs(self) -> dict[str, str]:
         """The configs of every node. The leaders stay where the steps put them."""
         return {

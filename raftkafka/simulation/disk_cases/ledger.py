@@ -56,13 +56,16 @@ class _Written:
 class Ledger:
     """All batches and transactions of a case."""
 
-    def __init__(self, *, is_compacted: bool = False) -> None:
+    def __init__(self, *, is_compacted: bool = False, witnesses: Collection[int] = ()) -> None:
         self.expected: set[BatchId] = set()
         """The acknowledged batches that a consumer must receive, unless the leader's log starts after them."""
         self.kept: set[BatchId] = set()
         """The acknowledged batches that must be readable on some disk."""
         self.transactions: list[Transaction] = []
         self._is_compacted = is_compacted
+        self._witnesses = witnesses
+        self._witnessed: set[BatchId] = set()
+        """The acknowledged batches that a witness had before the damage. Only the operator may give them up, even if no disk has them."""
         self._given_up: set[BatchId] = set()
         self._latest: dict[bytes | None, int] = {}
         """The checksum of the last batch that was sent with each key."""
@@ -99,6 +102,7 @@ class Ledger:
         self.expected |= readable_ids(after) & self._acknowledged - self._given_up
         self.kept -= _ids_on_disk(before) - _ids_on_disk(after)
         self.kept |= _ids_on_disk(after) & self._acknowledged
+        self._witnessed.update(*(before[node_id].ids & self._acknowledged - self._given_up for node_id in self._witnesses))
         self._acknowledged_before_damage = set(self._acknowledged)
         self._find_markers(before)
         for transaction in self.transactions:
@@ -117,6 +121,7 @@ class Ledger:
     def accept_loss(self, leader: StoredLog, *, after_damage: StoredLog, end_offset: float = math.inf) -> None:
         """Expects no batch before `end_offset` that the leader neither has nor had after the damage, and no outcome without its proof."""
         self._given_up = self._acknowledged - leader.ids - after_damage.ids
+        self._witnessed -= self._given_up
         self.expected -= {each for each in self._given_up if each[0] < end_offset}
         for transaction in self.transactions:
             if transaction.marker is not None and not _is_proved(transaction, (leader, after_damage)):
@@ -126,6 +131,7 @@ class Ledger:
         """Stops checking some batches, and the outcomes of the transactions whose markers are among them."""
         self.expected = {each for each in self.expected if not is_lost(each)}
         self.kept = {each for each in self.kept if not is_lost(each)}
+        self._witnessed = {each for each in self._witnessed if not is_lost(each)}
         for transaction in self.transactions:
             if transaction.marker is not None and is_lost(transaction.marker.id):
                 transaction.has_lost_outcome = True
@@ -200,6 +206,13 @@ class Ledger:
         if invented := [batch.id for batch in received if batch.crc not in self._written and batch.base_offset not in tombstones]:
             text = f"{when}, a consumer receives the batches at {offsets_of(invented)}, which no producer has sent"
             raise Violation(text, invariant="no invented record appears")
+
+    def require_consent(self, received: Iterable[Batch], leader: StoredLog, when: str) -> None:
+        """Checks that no batch has vanished silently, for example because the uncommitted batches of a diverged log have its offsets."""
+        due = {each for each in self._witnessed if each[0] >= leader.start_offset and self._survives_compaction(each)}
+        if lost := due - {batch.id for batch in received}:
+            text = f"{when}, a consumer does not receive the acknowledged batches at {offsets_of(lost)}, which no operator has given up"
+            raise Violation(text, invariant="no record is lost without consent")
 
     def require_none_deleted(self, received: Collection[Batch], when: str) -> None:
         """Checks that a consumer has received no value of a deleted key without its tombstone."""

@@ -4,6 +4,7 @@ The checks
 - No broker destroys an acknowledged record that the damage has left readable on some disk, and an intact replica keeps its start.
 - If some replica is intact, the cluster recovers without the operator's consent, and serves everything from the leader's start on.
   Otherwise it serves what the leader can read, before and after the consent. A leader that starts later may need the consent too.
+- No acknowledged record vanishes without the consent, even if it is destroyed, provided that a node can notice the loss.
 - No aborted, deleted or invented record appears, and a committed record stays committed.
 - No mark of damage outlives the damage: in the end, every replica can lead and passes these checks, also after a restart.
 """
@@ -70,7 +71,7 @@ class CaseRun:
     def __init__(self, case: Case, runtime: Runtime) -> None:
         self.case = case
         self.story = [f"The case has {case}:"]
-        self.ledger = Ledger(is_compacted=case.is_compacted)
+        self.ledger = Ledger(is_compacted=case.is_compacted, witnesses=case.witnesses)
         self.consents: list[str] = []
         self._runtime = runtime
         self._wire = Wire(runtime, case.node_ids)
@@ -380,6 +381,7 @@ class CaseRun:
         everything, committed = self._check_served(when, patience_ms=self._runtime.patience_ms)
         for offset, reason in (everything.stuck | committed.stuck).items():
             raise Violation(f"{when}, a consumer is stuck at offset {offset}, where it gets {reason}", invariant=RECOVERY_WORKS)
+        self.ledger.require_consent(everything.batches, self._leader_log(), when)
         if self._replicas.intact(TOPIC) and TOPIC not in self.consents:
             self.ledger.require_none_deleted(everything.batches, when)
         if not has_open_transactions:

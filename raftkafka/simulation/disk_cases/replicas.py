@@ -13,7 +13,7 @@ from collections.abc import Collection, Mapping
 from raftkafka.simulation.disk_cases.cases import TOPIC, TOPICS, Case, Shutdown
 from raftkafka.simulation.disk_cases.ledger import Logs, readable_ids
 from raftkafka.simulation.disk_cases.runtime import Runtime
-from raftkafka.simulation.disk_cases.stored_logs import BatchId, StoredLog, read_log, recovery_point
+from raftkafka.simulation.disk_cases.stored_logs import Batch, BatchId, StoredLog, read_log, recovery_point
 
 
 class Replicas:
@@ -40,8 +40,8 @@ class Replicas:
         """The end of the fsynced data by topic, for each node that is down after a power failure."""
         self._ever_stored: dict[str, set[BatchId]] = {topic: set() for topic in TOPICS}
         self._has_given_up_records = False
-        self._epochs: dict[BatchId, int] = {}
-        """The leader epoch that each batch had at first. Its checksum does not show that this field is corrupt."""
+        self._originals: dict[str, dict[BatchId, Batch]] = {topic: {} for topic in TOPICS}
+        """Each batch as it was first read, by topic. Its checksum does not show that its leader epoch is corrupt."""
         self._power_loss_offsets: dict[str, int] = {}
         self._first_power_loss_offsets: dict[str, int] = {}
         self._unnoticed_aborts: dict[int, set[int]] = {node_id: set() for node_id in case.node_ids}
@@ -118,6 +118,11 @@ class Replicas:
 
         return [node_id for node_id, log in self.after_damage[topic].items() if is_intact(node_id, log)]
 
+    def lacking_bytes(self, node_id: int) -> int:
+        """Returns the size of the batches that a replica may have to fetch. A running leader can still send those of a removed file."""
+        present = self._read(node_id, TOPIC).ids
+        return sum(batch.size_bytes for batch in self._originals[TOPIC].values() if batch.id not in present)
+
     def keep_only(self, node_ids: Collection[int]) -> None:
         """Takes the replicas on all other nodes for lost."""
         self.after_damage = {
@@ -140,7 +145,8 @@ class Replicas:
 
     def _read(self, node_id: int, topic: str) -> StoredLog:
         log = read_log(self._runtime.files(node_id), topic, self._topic_ids[topic])
-        corrupt = {each.id for each in log.batches if self._epochs.setdefault(each.id, each.leader_epoch) != each.leader_epoch}
+        originals = self._originals[topic]
+        corrupt = {each.id for each in log.batches if originals.setdefault(each.id, each).leader_epoch != each.leader_epoch}
         log = log.without(corrupt | self.uncommitted)
         return log.before(self._truncation_offset(node_id, topic)) if node_id in self._recovery_points else log
 

@@ -190,10 +190,8 @@ class CaseRun:
             case Action.EXPIRE:
                 self._change_disks(self._expire)
             case Action.FILL_DISKS:
-                logs = self._replicas.read(TOPIC)
-                sizes = {batch.id: batch.size_bytes for log in logs.values() for batch in log.batches}
-                for node_id, log in logs.items():
-                    self._runtime.limit_space(node_id, SPARE_BYTES + sum(sizes[each] for each in sizes.keys() - log.ids))
+                for node_id in self.case.node_ids:
+                    self._runtime.limit_space(node_id, SPARE_BYTES + self._replicas.lacking_bytes(node_id))
             case Action.RECOVER:
                 self._recover_and_check()
                 self._restart_damaged_processes()

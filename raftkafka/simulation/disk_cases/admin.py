@@ -75,6 +75,11 @@ class Admin:
         request = AlterPartitionReassignmentsRequest(topics=[ReassignableTopic(name=topic, partitions=partitions) for topic in TOPICS])
         wait_until(self._wire.runtime, lambda: not error_of(self._wire.send_to_any(ApiKey.ALTER_PARTITION_REASSIGNMENTS, request)))
 
+    def assigned_replicas(self) -> list[int]:
+        """Returns the topic's replicas, which include the old ones until a reassignment is complete, or nothing if no node responds."""
+        partitions = (partitions_in(self._wire.metadata(node_id)).get(TOPIC) for node_id in self._wire.running())
+        return next((list(partition.replica_nodes) for partition in partitions if partition is not None), [])
+
     def problem(self) -> str:
         """Returns why the running nodes are not healthy, or an empty string. They are if the running replicas are intact and the ISR."""
         running = self._wire.running()

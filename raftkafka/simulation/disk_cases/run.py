@@ -88,6 +88,8 @@ class CaseRun:
         """The nodes whose files were changed under their current process, which need not have noticed that."""
         self._silently_damaged: set[int] = set()
         """The nodes with damage that a start does not find, or that were running."""
+        self._assigned: Collection[int] = case.node_ids
+        """The replicas before the damage. A node that was down when a reassignment removed it has only a stray log."""
 
     def run(self) -> None:
         """Runs the whole case. Raises `Violation`."""
@@ -165,6 +167,8 @@ class CaseRun:
                 self._replicas.note_start(step.node_ids)
             case Wait():
                 self._runtime.sleep(step.duration_ms)
+                if self._is_reassigned() and not self._disks.changes:
+                    self._assigned = self._admin.assigned_replicas() or self._assigned
             case Damage():
                 self._change_disks(lambda: self._damage(step))
             case Undo():
@@ -253,9 +257,10 @@ class CaseRun:
         if (offset := self._replicas.power_loss_offset()) is not None:
             self.ledger.release(lambda batch_id: batch_id[0] >= offset)
         self.ledger.forget_aborts(self._replicas.unnoticed_aborts())
-        if self._is_reassigned() and self._silently_damaged.intersection(self._admin.replicas):
+        if self._is_reassigned():
             before = self._replicas.after_damage[TOPIC]
-            self._replicas.keep_only(self._admin.replicas)
+            is_unnoticed = self._silently_damaged.intersection(self._admin.replicas)
+            self._replicas.keep_only({*self._admin.replicas, *(() if is_unnoticed else self._assigned)})
             self.ledger.damaged(before=before, after=self._replicas.after_damage[TOPIC])
         self._release_buried_batches()
 

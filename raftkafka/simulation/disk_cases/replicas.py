@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from raftkafka.simulation.disk_cases.cases import TOPIC, TOPICS, Case, Shutdown
+from raftkafka.simulation.disk_cases.cases import TOPIC, TOPICS, TRANSACTION_STATE, Case, Shutdown
 from raftkafka.simulation.disk_cases.ledger import Logs, readable_ids
 from raftkafka.simulation.disk_cases.runtime import Runtime
 from raftkafka.simulation.disk_cases.stored_logs import Batch, BatchId, StoredLog, read_log, recovery_point
@@ -140,6 +140,8 @@ class Replicas:
         """Returns whether no replica has some batch any more, or a power failure may have lost it."""
         is_destroyed = not self._ever_stored[topic] <= readable_ids(self.after_damage[topic])
         is_destroyed |= topic == TOPIC and self._has_given_up_records
+        # A replica that starts later is not damaged, so it may lead. Its coordinator then lacks the oldest records.
+        is_destroyed |= topic == TRANSACTION_STATE and any(log.start_offset for log in self.after_damage[topic].values())
         offset = self.power_loss_offset(topic)
         return is_destroyed or (offset is not None and any(base_offset >= offset for base_offset, _ in self._ever_stored[topic]))
 

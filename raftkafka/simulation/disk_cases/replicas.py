@@ -34,6 +34,8 @@ class Replicas:
         self._stop_count = 0
         self._stale: set[int] = set()
         self._damaged: set[int] = set()
+        self._without_empty_batch: set[int] = set()
+        """The nodes that have lost a batch that compaction had emptied. A broker cannot know that such a hole had no records."""
         self._ineligible: set[int] = set()
         """The nodes that have shut down gracefully with min.insync.replicas=1. Each may have left the ISR to a dead node."""
         self._recovery_points: dict[int, dict[str, int]] = {}
@@ -86,6 +88,10 @@ class Replicas:
             ids = read_log(self._runtime.files(node_id), TOPIC, self._topic_ids[TOPIC]).ids
             if ids & self.uncommitted and max(ids) not in self.uncommitted:
                 self.buried_tail_offset = min(self.uncommitted)[0]
+        for node_id, log in after[TOPIC].items():
+            empty_offsets = {each.base_offset for each in before[TOPIC][node_id].batches if each.is_empty}
+            if any(offset >= log.start_offset for offset in empty_offsets.difference(each.base_offset for each in log.batches)):
+                self._without_empty_batch.add(node_id)
         self.after_damage = after
         for topic in TOPICS:
             self._ever_stored[topic] |= readable_ids(before[topic])
@@ -114,6 +120,8 @@ class Replicas:
 
         def is_intact(node_id: int, log: StoredLog) -> bool:
             lacking = [base_offset for base_offset, _ in stored - log.ids if base_offset >= log.start_offset]
+            if topic == TOPIC and node_id in self._without_empty_batch:
+                return False
             return max(stored, default=None) in log.ids and (node_id not in self._damaged or not lacking)
 
         return [node_id for node_id, log in self.after_damage[topic].items() if is_intact(node_id, log)]
@@ -134,6 +142,7 @@ class Replicas:
         """Forgets the batches that the cluster has given up, because new ones reuse their offsets. The remaining ones are committed."""
         self._has_given_up_records = self.may_have_lost_records(TOPIC)
         self.uncommitted.clear()
+        self._without_empty_batch.clear()
         self._ever_stored[TOPIC] = readable_ids(self.read(TOPIC))
 
     def may_have_lost_records(self, topic: str) -> bool:

@@ -279,7 +279,7 @@ class LogManager:
             return log
         if self._stopping:  # The clean shutdown marker would vouch for a log that the shutdown neither closes nor flushes.
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, STOPPING)
-        if not is_new and self.verification.may_have_had(key):
+        if not is_new and self.verification.may_have_had(key, directory_id):
             self.verification.recreating(key, topic)
             self.lost = True
         try:

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from raftkafka.base.errors import ApiError
-from raftkafka.base.ids import PartitionKey
+from raftkafka.base.ids import NO_DIRECTORY_ID, DirectoryId, PartitionKey, TopicId
 from raftkafka.server.disk import PosixDisk
 from raftkafka.storage.bounds_file import BOUNDS_FILE, MIN_ROWS, BoundsFile, LogBounds, LogState, RecordedLog, read_bounds
 from raftkafka.storage.checkpoints import LOG_START_OFFSET_FILE
@@ -16,7 +16,7 @@ from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.record_batch import HEADER_SIZE
 from raftkafka.storage.removal import Reason
 from tests.storage.compact_world import CompactWorld
-from tests.storage.log_world import DIRECTORY, KEY, LogWorld
+from tests.storage.log_world import DIRECTORY, KEY, SMALL, LogWorld
 
 
 def filled() -> LogWorld:
@@ -115,3 +115,13 @@ def test_corrupt_segment_that_the_cleaner_finds_is_reported() -> None:
     world.clean()
     assert list(world.manager.damage_changes) == [world.log.key]
     assert "log-damaged" in [event.kind for event in world.observed]
+
+
+@pytest.mark.parametrize(("directory_id", "is_incomplete"), [(NO_DIRECTORY_ID, False), (DirectoryId(b"removed log dir."), True)])
+def test_log_is_incomplete_if_its_assigned_directory_is_gone(directory_id: DirectoryId, is_incomplete: bool) -> None:
+    """The `log-bounds` files of the remaining directories do not know the log."""
+    world = LogWorld()
+    world.manager.verification.reported()
+    key = PartitionKey(TopicId(b"on the dead disk"), 0)
+    world.manager.create(key, "other", SMALL, 0, directory_id=directory_id, is_new=False)
+    assert (key in world.manager.verification.incomplete) == is_incomplete

@@ -24,7 +24,7 @@ from collections.abc import Callable, Mapping
 
 from raftkafka.base.disk import Disk, FileWrite
 from raftkafka.base.errors import DiskError
-from raftkafka.base.ids import PartitionKey, TopicPartition
+from raftkafka.base.ids import NO_DIRECTORY_ID, DirectoryId, PartitionKey, TopicPartition
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.storage.bounds_file import (
     BOUNDS_FILE,
@@ -156,9 +156,13 @@ class LogVerification:
             for key in self._placement.keys_in(directory):
                 self._logs[key].bounds_row = file.rows[key]
 
-    def may_have_had(self, key: PartitionKey) -> bool:
-        """Returns whether a replica that is not new, but has no log, may have had records."""
-        return self._is_enabled and (key in self.incomplete or not self._lists_all_logs)
+    def may_have_had(self, key: PartitionKey, assigned: DirectoryId = NO_DIRECTORY_ID) -> bool:
+        """Returns whether a replica that is not new, but has no log, may have had records.
+
+        The metadata has `assigned` it to a log directory. If that directory is gone, so is the file that listed the log.
+        """
+        is_directory_gone = assigned != NO_DIRECTORY_ID and assigned not in self._placement.online_ids()
+        return self._is_enabled and (key in self.incomplete or not self._lists_all_logs or is_directory_gone)
 
     def recreating(self, key: PartitionKey, topic: str) -> None:
         """Records that a replica which may have had records starts with an empty log."""

@@ -12,6 +12,8 @@ from raftkafka.base.disk import Persist
 from raftkafka.base.errors import ApiError
 from raftkafka.base.scheduler import run_to_completion
 from raftkafka.storage.log_manager import LogManager
+from tests.storage.log_world import replicated
+from tests.storage.test_holes import VALUES, filled, stop
 from tests.storage.test_log_moves import CONFIG, PLACE, World, finish_move
 
 
@@ -125,6 +127,20 @@ def test_backup_on_the_other_disk_does_not_replace_the_log(is_moved: bool) -> No
         world.disk.replace_file(other + path.removeprefix(where), data)
     world.start()
     assert (world.where, world.found()) == (where, world.values)
+
+
+@pytest.mark.parametrize("prefix", ["backup-", "z-"])
+def test_backup_beside_the_log_does_not_replace_it(prefix: str) -> None:
+    world = filled()
+    directory = world.log.directory
+    backup = {path: world.disk.read_file(path) for path in world.disk.files_in(directory)}
+    world.log.append_as_follower(replicated(len(VALUES), 2, b"newer"))
+    stop(world, "stopped")
+    world.disk.make_dir(directory.replace("/", f"/{prefix}"))
+    for path, data in backup.items():
+        world.disk.replace_file(path.replace("/", f"/{prefix}", 1), data)
+    world.restart()
+    assert (world.log.directory, world.values()) == (directory, [*VALUES, b"newer"])
 
 
 def test_moved_log_stays_unconfirmed() -> None:

@@ -169,7 +169,7 @@ class LogRelocation:
             if has_moved:
                 self._removal.schedule(old.directory, old.path, old.name, Reason.COPY, due_ms=now_ms + delete_delay_ms)
             else:
-                self._removal.set_aside(old.directory, old.name, old.name, why="the partition has a newer log in another log directory")
+                self._removal.set_aside(old.directory, old.name, old.name, why="the partition has a newer log in another directory")
         for damaged in [move for move in self._moves if move.log.damage.is_in_doubt]:
             self._moves.end(damaged)
             self._keep(damaged, why="the source log of the move is damaged")

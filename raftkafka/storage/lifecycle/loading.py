@@ -168,16 +168,20 @@ def finding_replaced(
 ) -> Generator[int, None, list[FoundLog]]:
     """Returns the logs that are superseded by a later generation in another directory.
 
-    A backup has the same generation as its original. The log that the previous process had open then stays.
+    A backup has the same generation as its original. The log that the previous process had open then stays. If both are in one log
+    directory, only the checkpoint files tell which name that log had.
     """
+
+    def rank(key: PartitionKey, log: FoundLog) -> tuple[Generation, bool, bool]:
+        return log.generation, was_open(log.directory, key), log.place in log.directory.recovery_points
+
     kept: dict[PartitionKey, FoundLog] = {}
     older: list[FoundLog] = []
     for number, log in enumerate(logs):
         key = PartitionKey(log.topic_id, log.place.partition)
         other = kept.setdefault(key, log)
         if other is not log:
-            is_newer = (log.generation, was_open(log.directory, key)) > (other.generation, was_open(other.directory, key))
-            kept[key], old = (log, other) if is_newer else (other, log)
+            kept[key], old = (log, other) if rank(key, log) > rank(key, other) else (other, log)
             older.append(old)
         if number % LOGS_PER_STEP == LOGS_PER_STEP - 1:
             yield LOGS_PER_STEP * CHECK_US

@@ -6,6 +6,7 @@ import attrs
 import pytest
 
 from raftkafka.base.errors import ApiError, CorruptRecord
+from raftkafka.storage.checkpoints import LEADER_EPOCH_FILE, encode_leader_epochs
 from raftkafka.storage.record_batch import LENGTH_OVERHEAD, batches
 from tests.storage.log_world import KEY, SMALL, LogWorld, replicated
 from tests.storage.test_holes import ONE_SEGMENT, VALUES, filled, place_of, stop
@@ -50,6 +51,15 @@ def test_flipped_bit_in_any_header_is_found_before_a_reader_gets_that_batch(fiel
             assert read_headers(world, offset, max_bytes=max_bytes) == [], (offset, bit)
             assert world.give_up_holes() == [(offset, offset + 1)], (offset, bit)
             assert world.log.epochs.entries == [(0, 0), (1, 10), (2, 20)], (offset, bit)
+
+
+def test_older_epoch_checkpoint_does_not_make_the_only_batch_of_the_last_epoch_corrupt() -> None:
+    world = filled()
+    world.log.append_as_follower(replicated(len(VALUES), 3, b"last"))
+    stop(world, "stopped")
+    world.disk.replace_file(f"{world.log.directory}/{LEADER_EPOCH_FILE}", encode_leader_epochs(world.log.epochs.entries[:-1]))
+    world.restart()
+    assert (world.log.damage.holes, world.log.latest_epoch(), world.values()) == ((), 3, [*VALUES, b"last"])
 
 
 @pytest.mark.parametrize("field", ["length", "last offset delta"])

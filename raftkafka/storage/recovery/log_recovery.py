@@ -237,6 +237,8 @@ class _Opening:
         self._begin_scan()
         self.close_files()
         stored_end_offset = self.expected.bounds.end_offset if clean else self.recovery_point
+        if clean and self._epochs and self._epochs[-1][0] < self.expected.bounds.last_epoch:  # The shutdown did not write this file.
+            stored_end_offset = min(stored_end_offset, self._epochs[-1][1])
         found = DamagedSegments(
             self.disk,
             self.directory,

@@ -293,8 +293,9 @@ class LogManager:
     ) -> PartitionLog:
         while True:
             directory = self.placement.choose(TopicPartition(topic, key.partition), directory_id, is_new=is_new)
+            is_displaced = directory_id not in (NO_DIRECTORY_ID, directory.directory_id)
             try:
-                log = self._create_in(directory, key, topic, config, now_ms)
+                log = self._create_in(directory, key, topic, config, now_ms, is_displaced=is_displaced)
             except DiskError as error:
                 if not self.placement.several:
                     raise
@@ -303,7 +304,7 @@ class LogManager:
             if not is_new:
                 log.damage.expect_end(self.verification.bounds_of_missing(key))
             self._add(directory, log)
-            if directory_id not in (NO_DIRECTORY_ID, directory.directory_id):
+            if is_displaced:
                 self.placement.mark_reassigned(key)
             if not is_new:
                 self.placement.mark_recreated(key)
@@ -593,13 +594,16 @@ class LogManager:
 
     # Log placement.
 
-    def _create_in(self, directory: LogDirectory, key: PartitionKey, topic: str, config: LogConfig, now_ms: int) -> PartitionLog:
+    def _create_in(
+        self, directory: LogDirectory, key: PartitionKey, topic: str, config: LogConfig, now_ms: int, *, is_displaced: bool
+    ) -> PartitionLog:
+        """Creates an empty log. If it `is_displaced`, the metadata names another directory, which may return with an older log."""
         place = TopicPartition(topic, key.partition)
         self._set_predecessors_aside(place, now_ms)
         path = directory.file(free_name(self._disk, directory, place))
         self._disk.make_dir(path)
         write_new_file(self._disk, f"{path}/{PARTITION_METADATA_FILE}", encode_partition_metadata(key.topic_id))
-        if self.placement.several:
+        if self.placement.several or is_displaced:
             failed_count = sum(each.offline_reason is not None for each in self.placement.directories)
             write_generation(self._disk, path, Generation(self.broker_epoch, failed_count * MOVES_PER_FAILURE))
         directory.forget(place)

@@ -26,11 +26,11 @@ class TwoDirectories:
         self.broker_epoch = 0
         self.manager = self.restart()
 
-    def restart(self, *, failing: tuple[str, ...] = ()) -> LogManager:
+    def restart(self, *, failing: tuple[str, ...] = (), log_dirs: str = "ab") -> LogManager:
         self.disk.kill()
         self.disk.failing = failing
         self.broker_epoch += 10
-        self.manager = LogManager(disk=self.disk, log_dirs=["a", "b"])
+        self.manager = LogManager(disk=self.disk, log_dirs=list(log_dirs))
         self.manager.load(0)
         self.manager.broker_epoch = self.broker_epoch
         for _ in range(3):
@@ -134,3 +134,16 @@ def test_clean_shutdown_marks_only_online_directories() -> None:
     manager = node.restart()
     assert manager.previous_broker_epoch == -1  # Directory b has no clean shutdown marker.
     assert [log.log_end_offset for log in manager] == [1, 1, 1, 1]
+
+
+def test_log_created_without_its_assigned_directory_supersedes_the_old_one() -> None:
+    node = TwoDirectories()
+    old = node.create(KEY)
+    old.append_as_leader(bytearray(produced(b"old")), leader_epoch=0, wall_ms=1000)
+    assigned = node.manager.placement.assignment(KEY)
+    manager = node.restart(log_dirs="ab".replace(old.directory[0], ""))
+    new = manager.create(KEY, "events", SMALL, 0, directory_id=assigned, is_new=False)
+    new.append_as_leader(bytearray(produced(b"new", b"er")), leader_epoch=5, wall_ms=1000)
+    again = node.restart().get(KEY)
+    assert again is not None
+    assert (again.directory, again.log_end_offset) == (new.directory, 2)

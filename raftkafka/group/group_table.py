@@ -121,9 +121,12 @@ class GroupTable:
         return self.state.shares
 
     def find(self, group_id: str) -> ClassicGroup | None:
-        """Returns the classic group with this id, or None. The group is kept in memory from now on."""
+        """Returns the classic group with this id, or None. The group is kept in memory from now on.
+
+        A group without a record is not kept. It has no members, and disappears with its last offset, for example in an abort.
+        """
         classic_group = self.peek(group_id)
-        if classic_group is not None:
+        if classic_group is not None and self.state.groups.get(group_id) is not None:
             self.classic_groups[group_id] = classic_group
         return classic_group
 
@@ -168,17 +171,12 @@ class GroupTable:
         return [encode(group_id, change) for change in consumer_group.removal()]
 
     def create(self, group_id: str, instant: Instant) -> ClassicGroup:
-        """Writes and returns a new Empty group. Raises `ApiError`, and creates nothing, if the append fails."""
-        assert group_id not in self.state.groups, "a group was created twice"
-        self.write_empty(group_id, instant)
+        """Writes the first record of an Empty group, and returns the group. Raises `ApiError`, and creates nothing, if the append fails."""
+        assert self.state.groups.get(group_id) is None, "a group was created twice"
+        self.append([group_record(group_id, GroupMetadata(state_timestamp_ms=instant.wall_ms))], _ignore_result, instant)
         classic_group = self.find(group_id)
         assert classic_group is not None, "replaying a group record did not create the group"
         return classic_group
-
-    def write_empty(self, group_id: str, instant: Instant) -> None:
-        """Writes the record of a group that has never had a member. Raises `ApiError` if the append fails."""
-        metadata = GroupMetadata(state_timestamp_ms=instant.wall_ms)
-        self.append([group_record(group_id, metadata)], _ignore_result, instant)
 
     def write(
         self, group: ClassicGroup, assignments: dict[str, bytes], committed: Committed, instant: Instant, *, outlives_session: bool = False

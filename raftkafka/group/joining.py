@@ -92,7 +92,7 @@ def join(table: GroupTable, request: JoinGroupRequest, context: RequestContext, 
             return
         group = table.create(request.group_id, instant)
     elif table.state.groups[group.group_id] is None:  # A group without a record would disappear with its last offset.
-        table.write_empty(group.group_id, instant)
+        group = table.create(request.group_id, instant)
     if not group.accepts(request.member_id, table.settings.group_max_size):
         group.remove(request.member_id)
         table.timers.cancel(heartbeat_key(group.group_id, request.member_id))

@@ -95,3 +95,8 @@ def test_failure_repeats_with_its_seed_and_lists_the_last_operations() -> None:
 def test_restarted_broker_of_the_replication_search_does_not_repeat_its_directory_names() -> None:
     """In this seed two processes of one broker each set a log of the same partition aside, under a random name."""
     SEARCHES["replication"].run(231576970, NO_RULES)
+
+
+def test_group_that_an_abort_removes_does_not_stay_in_memory() -> None:
+    """In this seed a group has only the offsets of an open transaction. It is looked up, the transaction aborts, and a member joins."""
+    SEARCHES["groups"].run(231577353, NO_RULES)

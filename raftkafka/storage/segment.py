@@ -612,7 +612,8 @@ class LogSegment:
         for _, header in self.walk():
             self.first_timestamp = header.max_timestamp
             break
-        self._note_times_from(self.offset_index.last_position())
+        # Without a time index, only the batches show the max timestamp. Retention would otherwise delete the segment too early.
+        self._note_times_from(0 if last is None else self.offset_index.last_position())
 
     def _build_time_index(self) -> None:
         """Rebuilds the time index of a segment whose headers lack timestamps, for lookups and for the next startup."""

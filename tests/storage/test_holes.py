@@ -767,3 +767,13 @@ def test_log_without_segments_keeps_no_snapshot_of_its_former_records() -> None:
     world.disk.remove_externally(world.log.segments.active.log_path)
     world.restart()
     assert not [path for path in world.disk.files_in(DIRECTORY) if path.endswith(".snapshot")]
+
+
+def test_active_segment_without_its_time_index_keeps_its_max_timestamp() -> None:
+    world = LogWorld(attrs.evolve(ONE_SEGMENT, index_interval_bytes=1))
+    for timestamp in (9_000, 1_000, 1_000, 1_000):
+        world.append(b"value", timestamp=timestamp, wall_ms=9_000)
+    stop(world, "stopped")
+    world.disk.remove_externally(world.log.segments.active.time_index.path)
+    world.restart()
+    assert world.log.segments.active.max_timestamp == 9_000

@@ -30,6 +30,9 @@ from raftkafka.base.disk import Disk, MappedWords, write_new_file
 from raftkafka.base.ids import PartitionKey, TopicId
 
 BOUNDS_FILE = "log-bounds"
+_UNFINISHED_SUFFIX = ".new"
+UNFINISHED_BOUNDS_FILE = BOUNDS_FILE + _UNFINISHED_SUFFIX
+"""The file while it is being written. If it exists alone, the previous process could not record its bounds."""
 FORMAT = int.from_bytes(b"bounds\x00\x04")
 MIN_ROWS = 16
 UNKNOWN_OFFSET = 1 << 63
@@ -140,8 +143,8 @@ class BoundsFile:
         self._path = path
         self._row_count = max(MIN_ROWS, 2 * len(logs))
         data = encode_bounds(disk, logs, lists_all_logs=lists_all_logs)
-        write_new_file(disk, f"{path}.new", data.ljust(self._row_count * _ROW.size, b"\0"))
-        disk.rename(f"{path}.new", path)
+        write_new_file(disk, path + _UNFINISHED_SUFFIX, data.ljust(self._row_count * _ROW.size, b"\0"))
+        disk.rename(path + _UNFINISHED_SUFFIX, path)
         self._words = disk.map_words(path)
         self.rows = {key: BoundsRow(self._words, number) for number, key in enumerate(logs, 1)}
         self._free_numbers = list(range(self._row_count - 1, len(logs), -1))

@@ -15,9 +15,12 @@ import pytest
 from raftkafka.base.ids import DirectoryId, NodeId
 from raftkafka.base.scheduler import run_to_completion
 from raftkafka.server.disk import PosixDisk
+from raftkafka.storage.checkpoints import RECOVERY_POINT_FILE
+from raftkafka.storage.damage.markers import marker_of
 from raftkafka.storage.directories.meta_properties import MetaProperties, write_meta_properties
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.producers import AppendOrigin
+from raftkafka.storage.record_batch import ControlType
 from raftkafka.storage.recovery.running_marker import RUNNING_FILE
 from tests.storage.log_world import KEY, SMALL, execute_effects, produced
 
@@ -161,3 +164,23 @@ def test_marker_of_release_0_5_0_does_not_prove_that_the_files_are_the_original(
     (node.data / RUNNING_FILE).write_text(json.dumps({"version": 1, "boot": boot_id, "brokerEpoch": 17}))
     manager = node.start()
     assert (manager.is_copy, manager.previous_broker_epoch) == expected
+
+
+def test_copy_of_a_running_node_rebuilds_its_transaction_indexes(node: Node) -> None:
+    """No checksum shows that they are missing, because the files of such a copy are from different moments."""
+    log = node.manager.create(KEY, "events", SMALL, 0)
+    batch = produced(b"aborted", producer_id=7, producer_epoch=0, base_sequence=0, is_transactional=True)
+    log.append_as_leader(bytearray(batch), leader_epoch=0, wall_ms=0)
+    log.append_as_leader(marker_of(7, ControlType.ABORT, log.producers), leader_epoch=0, wall_ms=0, origin=AppendOrigin.COORDINATOR)
+    log.roll()
+    node.append()
+    node.stop()
+    node.start()
+    node.run(18)
+    node.back_up()
+    (node.backup / RECOVERY_POINT_FILE).write_text(f"0\n1\nevents 0 {log.segments.active.base_offset}\n")
+    for path in node.backup.glob("events-0/*index"):
+        path.unlink()
+    replace_directory(node)
+    restored = node.start().create(KEY, "events", SMALL, 0)
+    assert [entry.producer_id for entry in restored.segments[0].transaction_index.entries] == [7]

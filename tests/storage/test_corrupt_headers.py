@@ -8,6 +8,7 @@ import pytest
 from raftkafka.base.errors import ApiError, CorruptRecord
 from raftkafka.storage.checkpoints import LEADER_EPOCH_FILE, encode_leader_epochs
 from raftkafka.storage.record_batch import LENGTH_OVERHEAD, batches
+from raftkafka.storage.removal import Reason
 from tests.storage.log_world import KEY, SMALL, LogWorld, replicated
 from tests.storage.test_holes import ONE_SEGMENT, VALUES, filled, place_of, stop
 
@@ -84,3 +85,18 @@ def test_follower_stores_no_batch_that_the_next_one_contradicts(base_offset: int
     with pytest.raises(CorruptRecord):
         world.log.append_as_follower(replicated(0, 0, b"first") + replicated(base_offset, epoch, b"second") + replicated(2, 0, b"third"))
     assert (world.values(), world.log.latest_epoch(), world.log.has_gaps) == ([b"first"], 0, False)
+
+
+def test_damaged_log_that_ends_in_an_older_epoch_than_it_did_is_incomplete() -> None:
+    """As a leader, it would make its followers truncate the records of the newer epoch."""
+    world = filled()
+    path, _ = place_of(world, len(VALUES) - 1)
+    older = world.disk.read_file(path)
+    world.log.truncate_to(len(VALUES) - 1, Reason.DIVERGENCE)
+    world.log.append_as_follower(replicated(len(VALUES) - 1, 3, b"newer"))
+    stop(world, "stopped")
+    world.disk.replace_file(path, older)
+    world.disk.replace_file(f"{world.log.directory}/{LEADER_EPOCH_FILE}", encode_leader_epochs(world.log.epochs.entries[:-1]))
+    world.disk.remove_externally(world.log.segments[1].log_path)
+    world.restart()
+    assert world.log.damage.is_damaged and world.log.damage.expected_last_epoch == 3

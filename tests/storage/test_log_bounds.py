@@ -14,6 +14,7 @@ from raftkafka.storage.bounds_file import BOUNDS_FILE, MIN_ROWS, BoundsFile, Log
 from raftkafka.storage.checkpoints import LOG_START_OFFSET_FILE
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.record_batch import HEADER_SIZE
+from raftkafka.storage.recovery.running_marker import RUNNING_FILE
 from raftkafka.storage.removal import Reason
 from tests.storage.compact_world import CompactWorld
 from tests.storage.log_world import DIRECTORY, KEY, SMALL, LogWorld
@@ -125,3 +126,17 @@ def test_log_is_incomplete_if_its_assigned_directory_is_gone(directory_id: Direc
     key = PartitionKey(TopicId(b"on the dead disk"), 0)
     world.manager.create(key, "other", SMALL, 0, directory_id=directory_id, is_new=False)
     assert (key in world.manager.verification.incomplete) == is_incomplete
+
+
+def test_log_is_incomplete_after_a_start_that_could_not_record_its_bounds() -> None:
+    """The failure of a disk also withdraws the running marker, so the next process cannot tell this exit from a power failure."""
+    world = filled()
+    world.disk.capacity_bytes = 0
+    world.restart()
+    world.disk.capacity_bytes = None
+    world.disk.delete(f"data/{RUNNING_FILE}")
+    world.restart()
+    assert KEY in world.manager.verification.incomplete
+    world.manager.verification.reported()
+    world.restart()
+    assert KEY not in world.manager.verification.incomplete

@@ -9,7 +9,7 @@ leader would drop them together with all later ones, whereas this replica would 
 | --- | --- |
 | left a current `log-bounds` file | its recorded bounds |
 | shut down gracefully without that file, as releases up to 0.4.0 do | its checkpointed high watermark |
-| was killed without that file | nothing proves the log complete |
+| was killed without that file, or could not write it | nothing proves the log complete |
 | ended with a reboot | its checkpointed recovery point; the broker has left every ISR and ELR anyway |
 | was running when its files were copied | only its start, because the files are from different moments; the controller trusts no copy |
 
@@ -28,6 +28,7 @@ from raftkafka.base.ids import NO_DIRECTORY_ID, DirectoryId, PartitionKey, Topic
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.storage.bounds_file import (
     BOUNDS_FILE,
+    UNFINISHED_BOUNDS_FILE,
     BoundsFile,
     BoundsRow,
     LogBounds,
@@ -73,6 +74,7 @@ class LogVerification:
         self._observe = observe
         self._is_enabled = is_enabled
         self._previous: dict[LogDirectory, RecordedLogs] = {}
+        self._unrecorded: set[LogDirectory] = set()
         self._files: dict[LogDirectory, BoundsFile] = {}
         self._lists_all_logs = False
 
@@ -83,6 +85,8 @@ class LogVerification:
         previous = read_bounds(self._disk, directory.file(BOUNDS_FILE)) if self._is_enabled else None
         if previous is not None:
             self._previous[directory] = previous
+        elif self._disk.exists(directory.file(UNFINISHED_BOUNDS_FILE)):
+            self._unrecorded.add(directory)
 
     def was_open(self, directory: LogDirectory, key: PartitionKey) -> bool:
         """Returns whether the previous process had the log of a partition in this directory."""
@@ -117,7 +121,7 @@ class LogVerification:
             knows_start=recorded is not None or bounds.start_offset < bounds.end_offset,
             knows_end=bounds is recorded,
             may_be_torn=not (directory.clean or self.was_killed or self._current(directory) is not None),
-            needs_scan=any(row.state in _SCAN_STATES for row in self._previous_rows(key)),
+            needs_scan=self.is_live_copy or any(row.state in _SCAN_STATES for row in self._previous_rows(key)),
         )
 
     def verify(self, directory: LogDirectory, log: PartitionLog, expected: Expectation | None) -> None:
@@ -216,7 +220,7 @@ class LogVerification:
         if expected.knows_start and log.log_end_offset < expected.bounds.end_offset:
             log.damage.expect_end(expected.bounds)
             return f"the log ends at offset {log.log_end_offset} instead of {log.damage.expected_end_offset}"
-        if expected.knows_end and not log.damage.holes and 0 <= log.last_record_epoch < expected.bounds.last_epoch:
+        if expected.knows_end and 0 <= log.last_record_epoch < expected.bounds.last_epoch:
             log.damage.expect_end(expected.bounds)
             return f"the log ends in leader epoch {log.last_record_epoch} instead of {expected.bounds.last_epoch}"
         # A kill can leave one append unrecorded, but that needs no scan.
@@ -232,6 +236,8 @@ class LogVerification:
             return None
         if self._current(directory) is not None:  # A process that is killed while it creates a log leaves it empty and without a row.
             return f"{BOUNDS_FILE} does not list the log" if log.log_end_offset else None
+        if not directory.clean and directory in self._unrecorded:
+            return f"the previous process could not write {BOUNDS_FILE}"
         return f"the previous process was killed and left no {BOUNDS_FILE} file" if self.was_killed and not directory.clean else None
 
     def _previous_rows(self, key: PartitionKey) -> list[RecordedLog]:
@@ -271,11 +277,11 @@ class LogVerification:
         return [(directory, file) for directory, file in self._files.items() if directory.offline_reason is None]
 
     def _stop_recording(self, directory: LogDirectory, error: DiskError) -> None:
-        """Deletes a file that cannot be kept up to date. If this process is killed, the next one cannot prove its logs complete."""
+        """Renames a file that cannot be kept up to date. Without a graceful shutdown, the next process cannot prove its logs complete."""
         self._files.pop(directory, None)
         self._observe(observed("checkpoint-not-written", path=directory.file(BOUNDS_FILE), reason=str(error)))
         with contextlib.suppress(DiskError):
-            self._disk.delete(directory.file(BOUNDS_FILE))
+            self._disk.rename(directory.file(BOUNDS_FILE), directory.file(UNFINISHED_BOUNDS_FILE))
 
 
 def _may_vanish(previous: RecordedLogs, key: PartitionKey) -> bool:

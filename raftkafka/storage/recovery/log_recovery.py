@@ -201,7 +201,7 @@ class _Opening:
         """Opens a log that has at most the damage of a crash. Raises `CorruptRecord` for any other log."""
         disk, segments, epochs = self.disk, self._segments, self._epochs
         if self.expected.needs_scan:
-            raise CorruptRecord("the previous process had found damage")
+            raise CorruptRecord("the previous process had found damage, or was running when its files were copied")
         if self._former_start_offset:
             raise CorruptRecord(f"the segments before offset {self._former_start_offset} are back")
         scanned: CrashRecovery | None = None

@@ -236,9 +236,11 @@ class LogVerification:
             return None
         if self._current(directory) is not None:  # A process that is killed while it creates a log leaves it empty and without a row.
             return f"{BOUNDS_FILE} does not list the log" if log.log_end_offset else None
-        if not directory.clean and directory in self._unrecorded:
-            return f"the previous process could not write {BOUNDS_FILE}"
-        return f"the previous process was killed and left no {BOUNDS_FILE} file" if self.was_killed and not directory.clean else None
+        if directory.clean:
+            return None
+        if self.was_killed:
+            return f"the previous process was killed and left no {BOUNDS_FILE} file"
+        return f"the previous process could not write {BOUNDS_FILE}" if directory in self._unrecorded else None
 
     def _previous_rows(self, key: PartitionKey) -> list[RecordedLog]:
         """Returns what the previous process recorded for a log, even before a reboot. The offsets may then be out of date."""

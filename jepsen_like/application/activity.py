@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from itertools import takewhile
 from typing import Protocol, TypeVar
 
-from jepsen_like.application.measuring.measurements import Measurements
+from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import Delivery, Observations, Partition, Process
 from jepsen_like.application.thresholds import IDLE_S, RETURN_TO_WORK_S, STABLE_GROUP_S, STEADY_PRODUCER_S
 from raftkafka.protocol.api_keys import ApiKey

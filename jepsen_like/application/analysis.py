@@ -41,10 +41,10 @@ from jepsen_like.application.diagnosis.causes import Diagnosis
 from jepsen_like.application.diagnosis.setup_advice import no_output_advice, with_advice
 from jepsen_like.application.findings import Finding, Incident, counted, fault_before, findings_of
 from jepsen_like.application.logs import Logs
-from jepsen_like.application.measuring.setup_problems import Symptom
 from jepsen_like.application.observations import Observations
 from jepsen_like.application.open_transactions import has_open_transaction
 from jepsen_like.application.pipeline import Traces
+from jepsen_like.application.setup_problems import Symptom
 from jepsen_like.application.thresholds import SETTLE_S
 from jepsen_like.application.verdict import Criteria, Ending, Result, Verdict
 

@@ -14,7 +14,7 @@ from typing import NamedTuple, TypeVar
 
 import attrs
 
-from jepsen_like.application.measuring.measurements import Measurements
+from jepsen_like.application.measurements import Measurements
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import CorruptRecord, ErrorCode
 from raftkafka.storage.record_batch import BatchHeader, Record, decode_records

@@ -17,7 +17,7 @@ from raftkafka.faults.parser import ZONES
 
 @attrs.frozen(kw_only=True)
 class Application:
-    """The options that only this kind of run has. Without `has_own_faults`, the run uses the faults of `faults.search`."""
+    """The options that only this kind of run has. Without `has_own_faults`, the run uses the faults of `faults.default_faults`."""
 
     command: str
     directory: Path | None = None

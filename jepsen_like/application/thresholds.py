@@ -1,7 +1,7 @@
 """Every duration and threshold that can change a verdict, each with its reason.
 
-What depends on the application is measured instead: see `measuring.measurements`. The lengths of the default faults and the pace of the
-input are in `faults/` and `running/pacer`, because they decide what a run does and not how it is judged. A value that only affects how fast
+What depends on the application is measured instead: see `measurements`. The lengths of the default faults and the pace of the
+input are in `faults/` and `live/pacer`, because they decide what a run does and not how it is judged. A value that only affects how fast
 a run polls, or how a report looks, stays beside its use too.
 """
 

@@ -14,11 +14,11 @@ from jepsen_like.application.client_sections import ClientSection
 from jepsen_like.application.diagnosis.broker_access import BrokerAccess
 from jepsen_like.application.findings import Finding
 from jepsen_like.application.kinds import Kind, Severity
-from jepsen_like.application.measuring.measurements import Measurements
-from jepsen_like.application.measuring.setup_problems import SetupProblem
+from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import FaultSpan, Leadership
 from jepsen_like.application.outputs.settings import Guarantee, Outputs
 from jepsen_like.application.pipeline import Pipeline
+from jepsen_like.application.setup_problems import SetupProblem
 
 LIMITS = (
     "What the application did with a record. Fetched does not mean processed, so only a check of the output finds a commit before "

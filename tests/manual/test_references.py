@@ -14,9 +14,9 @@ import pytest
 
 from jepsen_like.application.checks.progress import GroupLag
 from jepsen_like.application.checks.stalls import Stall
-from jepsen_like.application.measuring.measurements import Measurements
-from jepsen_like.application.measuring.setup_problems import SetupProblem, Symptom
+from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.reports.ci_reports import report_json
+from jepsen_like.application.setup_problems import SetupProblem, Symptom
 from jepsen_like.application.short_plans import ShortPlan
 from jepsen_like.application.traits import TRAIT_ORDER
 from raftkafka.cli.application_options import application_of, check_application_options

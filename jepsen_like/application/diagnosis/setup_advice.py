@@ -12,10 +12,10 @@ from jepsen_like.application.checks.evidence import why_no_records
 from jepsen_like.application.checks.losses import in_other_topics
 from jepsen_like.application.diagnosis.broker_access import BrokerAccess
 from jepsen_like.application.logs import Logs
-from jepsen_like.application.measuring.setup_problems import SetupProblem, Symptom
 from jepsen_like.application.observations import End, Observations
 from jepsen_like.application.outputs.topics import SentRecord
 from jepsen_like.application.pipeline import Traces
+from jepsen_like.application.setup_problems import SetupProblem, Symptom
 from jepsen_like.application.verdict import Criteria
 
 _MAX_TOPICS = 10

@@ -26,11 +26,11 @@ from collections.abc import Callable, Mapping, Sequence
 
 from jepsen_like.application import activity, thresholds
 from jepsen_like.application.faults.moments import COMMIT_KEYS, Moments
+from jepsen_like.application.live.flow import Flow
+from jepsen_like.application.live.listeners import listener_of
+from jepsen_like.application.live.watch import Watch
 from jepsen_like.application.observations import Observations
 from jepsen_like.application.processes.instances import Instance
-from jepsen_like.application.running.flow import Flow
-from jepsen_like.application.running.listeners import listener_of
-from jepsen_like.application.running.watch import Watch
 from raftkafka.base.errors import ErrorCode
 from raftkafka.cluster.faults.active_fault import ActiveFault
 from raftkafka.cluster.faults.conditions import Conditions, ResponseRule

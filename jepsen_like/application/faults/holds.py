@@ -10,8 +10,8 @@ from jepsen_like.application import activity, thresholds
 from jepsen_like.application.checks.recoveries import Recovery
 from jepsen_like.application.faults.recovery import NotMeasured, RecoveryWait, current_leaderships
 from jepsen_like.application.faults.schedule import FaultSchedule, HeldFault
+from jepsen_like.application.live.watch import Watch
 from jepsen_like.application.observations import Observations, grouped
-from jepsen_like.application.running.watch import Watch
 from raftkafka.cluster.faults.plans import Step
 from raftkafka.cluster.nodes import Nodes
 

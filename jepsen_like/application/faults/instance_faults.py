@@ -16,11 +16,11 @@ from jepsen_like.application import activity, thresholds
 from jepsen_like.application.faults.aiming import Aim, await_condition
 from jepsen_like.application.faults.sessions import session_timeout_s, sessions_of
 from jepsen_like.application.faults.takeover import Takeover
+from jepsen_like.application.live.flow import Flow
+from jepsen_like.application.live.watch import Watch
 from jepsen_like.application.observations import Observations, Process
 from jepsen_like.application.processes.control import ControlError
 from jepsen_like.application.processes.instances import Instance, Instances
-from jepsen_like.application.running.flow import Flow
-from jepsen_like.application.running.watch import Watch
 from raftkafka.cluster.faults.active_fault import ACTIONS, ActiveFault
 from raftkafka.cluster.faults.targets import Target
 from raftkafka.cluster.layout import ClusterError

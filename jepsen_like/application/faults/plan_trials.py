@@ -8,8 +8,8 @@ import attrs
 
 from jepsen_like.application.faults.trial_runner import TrialRunner
 from jepsen_like.application.faults.trials import MAX_ATTEMPTS, Duration, Trial, must_come_at_its_moment, usage_of
+from jepsen_like.application.live.watch import ApplicationEnded, Watch
 from jepsen_like.application.observations import Observations, grouped
-from jepsen_like.application.running.watch import ApplicationEnded, Watch
 from raftkafka.cluster.faults.plans import Step
 from raftkafka.cluster.faults.trial_lines import TrialLine
 

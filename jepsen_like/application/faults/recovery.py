@@ -10,12 +10,12 @@ import attrs
 
 from jepsen_like.application import activity, thresholds
 from jepsen_like.application.checks.recoveries import Recovery
+from jepsen_like.application.checks.resumption import Activity, InputTimes, activities_since, processing_resumed_s, regular_work_of
 from jepsen_like.application.faults.instance_plan import SLOW_S
-from jepsen_like.application.faults.resumption import Activity, InputTimes, activities_since, processing_resumed_s, regular_work_of
+from jepsen_like.application.live.flow import Flow
+from jepsen_like.application.live.watch import Watch
 from jepsen_like.application.observations import Leadership, Observations, Partition
 from jepsen_like.application.open_transactions import blocked_until_s
-from jepsen_like.application.running.flow import Flow
-from jepsen_like.application.running.watch import Watch
 from raftkafka.base.errors import ErrorCode
 
 FEW_INPUTS = "the input file had too few lines left"

@@ -13,8 +13,8 @@ from typing import Any, Protocol
 import attrs
 
 from jepsen_like.application.faults.trials import Trial
+from jepsen_like.application.live.watch import Watch
 from jepsen_like.application.observations import FaultSpan
-from jepsen_like.application.running.watch import Watch
 from jepsen_like.chaos.nemesis import Nemesis, save_plan
 from jepsen_like.chaos.options import ChaosError
 from raftkafka.base.atomic_files import write_atomically

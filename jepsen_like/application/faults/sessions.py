@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import contextlib
 
+from jepsen_like.application.live.watch import Watch
 from jepsen_like.application.observations import Observations, Process, Session
-from jepsen_like.application.running.watch import Watch
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.cluster.faults.queries import with_admin_client
 from raftkafka.cluster.layout import ClusterError

@@ -11,18 +11,17 @@ import attrs
 from jepsen_like.application import activity
 from jepsen_like.application.checks.effects import Effects, has_outlived
 from jepsen_like.application.checks.recoveries import Recovery
-from jepsen_like.application.faults.fail_fast import FailFast
 from jepsen_like.application.faults.followers import serving_follower
 from jepsen_like.application.faults.holds import Holds, NoSpareBroker
 from jepsen_like.application.faults.recovery import NotMeasured, RecoveryWait
-from jepsen_like.application.faults.schedule import FaultSchedule
+from jepsen_like.application.faults.schedule import FaultSchedule, Interruption
 from jepsen_like.application.faults.trials import Duration, Trial, must_come_at_its_moment
 from jepsen_like.application.findings import counted
+from jepsen_like.application.live.flow import Flow
+from jepsen_like.application.live.watch import Watch
 from jepsen_like.application.logs import Logs
 from jepsen_like.application.observations import End, FaultSpan, Observations, Process, Send
 from jepsen_like.application.processes.instances import Instances
-from jepsen_like.application.running.flow import Flow
-from jepsen_like.application.running.watch import Watch
 from jepsen_like.application.verdict import Ending
 from raftkafka.cluster.faults.plans import Step
 from raftkafka.cluster.nodes import Nodes
@@ -40,7 +39,14 @@ class TrialRunner:
     """Collects the recoveries, and what the trials could not test."""
 
     def __init__(
-        self, cluster: Nodes, instances: Instances, *, schedule: FaultSchedule, watch: Watch, flow: Flow | None, fail_fast: FailFast | None
+        self,
+        cluster: Nodes,
+        instances: Instances,
+        *,
+        schedule: FaultSchedule,
+        watch: Watch,
+        flow: Flow | None,
+        fail_fast: Interruption | None,
     ) -> None:
         self.unmet: list[str] = []
         self.untested: list[str] = []

@@ -7,14 +7,14 @@ import time
 import attrs
 
 from jepsen_like.application import activity, thresholds
+from jepsen_like.application.live.flow import Flow
+from jepsen_like.application.live.watch import Watch
+from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.measuring import timing
-from jepsen_like.application.measuring.measurements import Measurements
 from jepsen_like.application.measuring.sampling import Sampling
-from jepsen_like.application.measuring.setup_problems import SetupFailed, Symptom
 from jepsen_like.application.observations import Observations
-from jepsen_like.application.running.flow import Flow
-from jepsen_like.application.running.watch import Watch
 from jepsen_like.application.settings import Application
+from jepsen_like.application.setup_problems import SetupFailed, Symptom
 
 NO_REQUEST_TEXT = "No client produced or fetched records."
 

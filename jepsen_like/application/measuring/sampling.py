@@ -13,16 +13,16 @@ from jepsen_like.application import kinds, thresholds
 from jepsen_like.application.checks.end_to_end import compare
 from jepsen_like.application.findings import counted
 from jepsen_like.application.inputs.ledger import FedInput
+from jepsen_like.application.live.flow import Flow
+from jepsen_like.application.live.watch import Watch
 from jepsen_like.application.logs import Logs
 from jepsen_like.application.measuring import timing
-from jepsen_like.application.measuring.setup_problems import SetupFailed, Symptom
 from jepsen_like.application.outputs.appearances import Appearance
 from jepsen_like.application.outputs.expectation import expectation_of
 from jepsen_like.application.outputs.settings import Outputs
 from jepsen_like.application.pipeline import Traces
-from jepsen_like.application.running.flow import Flow
-from jepsen_like.application.running.watch import Watch
 from jepsen_like.application.settings import Application
+from jepsen_like.application.setup_problems import SetupFailed, Symptom
 
 _MEASURING = "measuring without faults"
 _SIMILAR_NAMES = 0.8

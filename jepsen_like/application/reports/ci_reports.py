@@ -14,7 +14,7 @@ from jepsen_like.application.checks.stalls import Stall
 from jepsen_like.application.client_sections import ClientSection
 from jepsen_like.application.findings import Finding
 from jepsen_like.application.libraries import LIBRARIES, settings_for
-from jepsen_like.application.measuring.measurements import Measurements
+from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import FaultSpan
 from jepsen_like.application.reports.report import Report, client_facts
 from jepsen_like.application.reports.text_report import finding_text, setup_log_lines

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from jepsen_like.application.inputs.settings import Input
-from jepsen_like.application.measuring.measurements import Measurements
+from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import End, Observations
 from jepsen_like.application.settings import Application
 from jepsen_like.application.verdict import Ending

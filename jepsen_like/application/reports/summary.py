@@ -9,9 +9,9 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from jepsen_like.application.findings import Finding
-from jepsen_like.application.measuring.setup_problems import LOG_TAIL_LINES
 from jepsen_like.application.reports.report import Report
 from jepsen_like.application.reports.text_report import WIDTH, labelled_lines, setup_log_lines, verdict_lines
+from jepsen_like.application.setup_problems import LOG_TAIL_LINES
 from raftkafka.base.printable import printable
 
 MAX_LINES = 40

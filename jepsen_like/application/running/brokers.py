@@ -9,7 +9,7 @@ import trio
 
 from jepsen_like.application.faults.broker_plan import BALANCING_KEY, SESSION_TIMEOUT_MS
 from jepsen_like.application.faults.plan_trials import has_trials
-from jepsen_like.application.running.listeners import Listeners, add_listeners
+from jepsen_like.application.live.listeners import Listeners, add_listeners
 from jepsen_like.application.settings import Application
 from jepsen_like.chaos.options import ChaosError, InvalidOptions, Options
 from jepsen_like.chaos.systems import make_cluster

@@ -9,11 +9,11 @@ from jepsen_like.application import thresholds
 from jepsen_like.application.checks import progress
 from jepsen_like.application.checks.losses import overdue_after_s, without_answered_by_output
 from jepsen_like.application.findings import counted
+from jepsen_like.application.live.flow import Flow
+from jepsen_like.application.live.watch import Watch
 from jepsen_like.application.logs import Logs
 from jepsen_like.application.observations import Observations
 from jepsen_like.application.open_transactions import blocked_until_s, has_open_transaction
-from jepsen_like.application.running.flow import Flow
-from jepsen_like.application.running.watch import Watch
 from jepsen_like.application.settings import Application
 
 _CHECK_INTERVAL_S = 0.5

@@ -25,20 +25,20 @@ from jepsen_like.application.capture_files import LiveCaptures, read_captures
 from jepsen_like.application.checks.lifecycle import COMPOSE_CANCELLED, SURVIVOR_ADVICE
 from jepsen_like.application.coverage import shortcut_texts
 from jepsen_like.application.diagnosis.broker_access import BrokerAccess
-from jepsen_like.application.faults.fail_fast import FailedFast, FailFast
+from jepsen_like.application.faults.default_faults import DefaultFaults, expected_duration_s
 from jepsen_like.application.faults.instance_faults import InstanceFaults
 from jepsen_like.application.faults.plan_trials import follow_trials, has_trials
 from jepsen_like.application.faults.schedule import FaultSchedule
-from jepsen_like.application.faults.search import Search, expected_duration_s
 from jepsen_like.application.faults.sessions import remove_members
 from jepsen_like.application.faults.trial_runner import TrialRunner
 from jepsen_like.application.inputs.feeder import Feeder
 from jepsen_like.application.inputs.settings import MAX_RECORDS
 from jepsen_like.application.kinds import Severity
 from jepsen_like.application.libraries import frameworks_in_logs, wrapper_of
+from jepsen_like.application.live.flow import Flow
+from jepsen_like.application.live.watch import ApplicationEnded, Watch
+from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.measuring.baseline import NO_REQUEST_TEXT, Baseline
-from jepsen_like.application.measuring.measurements import Measurements
-from jepsen_like.application.measuring.setup_problems import SetupFailed, Symptom
 from jepsen_like.application.observations import End, Observations, Process
 from jepsen_like.application.processes.environment import BOOTSTRAP_VARIABLE
 from jepsen_like.application.processes.instances import Instances
@@ -48,12 +48,12 @@ from jepsen_like.application.reports.files import write_reports
 from jepsen_like.application.reports.report import Report
 from jepsen_like.application.running.brokers import configure_cluster, create_topics
 from jepsen_like.application.running.catch_up import CatchUp
-from jepsen_like.application.running.flow import Flow
+from jepsen_like.application.running.fail_fast import FailedFast, FailFast
 from jepsen_like.application.running.survivors import mark_survivors
 from jepsen_like.application.running.suspicions import Suspicions
 from jepsen_like.application.running.verify import run_verify
-from jepsen_like.application.running.watch import ApplicationEnded, Watch
 from jepsen_like.application.settings import Application
+from jepsen_like.application.setup_problems import SetupFailed, Symptom
 from jepsen_like.application.short_plans import Faults, faults_before, planned_faults, write_short_plan
 from jepsen_like.application.thresholds import SETTLE_S
 from jepsen_like.application.verdict import Criteria, Ending
@@ -313,7 +313,7 @@ class _Run:
             if self._application.has_own_faults:
                 follow_trials(self._plan, runner, self._watch)
             else:
-                Search(self._application, options, self.cluster, runner, watch=self._watch, flow=self._flow).run()
+                DefaultFaults(self._application, options, self.cluster, runner, watch=self._watch, flow=self._flow).run()
 
     def _heal(self, schedule: FaultSchedule) -> None:
         def poll_health() -> bool:

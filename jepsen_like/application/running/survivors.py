@@ -5,8 +5,8 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 
+from jepsen_like.application.live.watch import Watch
 from jepsen_like.application.observations import End, Observations, Process, Request
-from jepsen_like.application.running.watch import Watch
 from jepsen_like.application.thresholds import GRACE_S, REQUEST_GAP_S
 from raftkafka.cluster.waiting import poll_until
 

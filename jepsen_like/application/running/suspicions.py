@@ -12,10 +12,10 @@ from jepsen_like.application import kinds
 from jepsen_like.application.analysis import Suspected, suspect
 from jepsen_like.application.faults.schedule import FaultSchedule
 from jepsen_like.application.findings import Finding
+from jepsen_like.application.live.flow import Flow
+from jepsen_like.application.live.throttle import Throttle
+from jepsen_like.application.live.watch import Watch
 from jepsen_like.application.observations import FaultSpan
-from jepsen_like.application.running.flow import Flow
-from jepsen_like.application.running.throttle import Throttle
-from jepsen_like.application.running.watch import Watch
 from jepsen_like.application.verdict import Criteria, Ending
 
 MIN_PAUSE_S = 1.0

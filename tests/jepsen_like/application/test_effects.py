@@ -12,7 +12,7 @@ from jepsen_like.application.checks.exposures import find_exposures, was_hit_by_
 from jepsen_like.application.faults.trial_runner import has_landed, has_worked_since
 from jepsen_like.application.faults.trials import Trial, step_of
 from jepsen_like.application.inputs.ids import IdFinder
-from jepsen_like.application.measuring.measurements import Measurements
+from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import End, FaultSpan, Process
 from jepsen_like.application.outputs.topics import TopicReader
 from jepsen_like.application.verdict import Ending, Result

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from jepsen_like.application.measuring.measurements import Measurements
+from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import Client, FaultSpan, Partition, Process
 from jepsen_like.application.outputs.settings import Guarantee
 from jepsen_like.application.running.catch_up import patience_s

@@ -6,7 +6,7 @@ import attrs
 import pytest
 
 from jepsen_like.application.checks.progress import GroupLag
-from jepsen_like.application.measuring.measurements import Measurements
+from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import Client, End, MemberAction, Partition, Process
 from jepsen_like.application.verdict import Criteria, Ending, Result
 from raftkafka.base.errors import ErrorCode

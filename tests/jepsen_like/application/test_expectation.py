@@ -6,12 +6,12 @@ import attrs
 import pytest
 
 from jepsen_like.application.logs import Logs
-from jepsen_like.application.measuring.measurements import Measurements
-from jepsen_like.application.measuring.setup_problems import SetupProblem, Symptom
+from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import End, FaultSpan, Partition, Process
 from jepsen_like.application.outputs.expectation import expectation_of
 from jepsen_like.application.outputs.settings import Guarantee, Match, Range
 from jepsen_like.application.pipeline import Traces
+from jepsen_like.application.setup_problems import SetupProblem, Symptom
 from jepsen_like.application.verdict import Criteria, Ending, Result
 from raftkafka.base.errors import ErrorCode
 from tests.jepsen_like.application.build import Run, working

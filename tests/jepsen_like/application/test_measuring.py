@@ -9,10 +9,10 @@ import pytest
 
 from jepsen_like.application.inputs.ledger import FedInput
 from jepsen_like.application.inputs.settings import Input, InputRecord
+from jepsen_like.application.live.pacer import DEFAULT_PER_S, Pacer
+from jepsen_like.application.live.rate import Progress, RateMeter
 from jepsen_like.application.measuring import timing
-from jepsen_like.application.measuring.rate import Progress, RateMeter
 from jepsen_like.application.observations import Client
-from jepsen_like.application.running.pacer import DEFAULT_PER_S, Pacer
 from tests.jepsen_like.application.build import Run
 
 STEP_S = 0.25
@@ -144,7 +144,7 @@ def test_batch_that_arrives_just_after_a_drain_has_begun_counts_for_the_rate() -
 
 def test_file_lasts_three_times_as_long_as_the_faults_were_expected_to(monkeypatch: pytest.MonkeyPatch) -> None:
     now_s = 0.0
-    monkeypatch.setattr("jepsen_like.application.running.pacer.time", SimpleNamespace(time=lambda: now_s))
+    monkeypatch.setattr("jepsen_like.application.live.pacer.time", SimpleNamespace(time=lambda: now_s))
     pace = Pace()
     pacer = Pacer(pace, Input(topic="orders", records=[InputRecord(f"order-{number}") for number in range(1000)]), faults_s=100)
     pacer.begin_faults(usual_delay_s=0, faults_s=100)

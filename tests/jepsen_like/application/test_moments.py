@@ -6,7 +6,7 @@ import pytest
 
 from jepsen_like.application.activity import is_at_work
 from jepsen_like.application.faults.moments import COMMIT_KEYS, Moments
-from jepsen_like.application.measuring.measurements import Measurements
+from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import MemberAction, Process
 from raftkafka.base.errors import ErrorCode
 from raftkafka.protocol.api_keys import ApiKey

@@ -14,7 +14,7 @@ from jepsen_like.application.faults.instance_plan import InstancePlan, outage_s_
 from jepsen_like.application.faults.leadership_plan import LeadershipPlan, RoundOptions
 from jepsen_like.application.faults.trial_runner import has_landed
 from jepsen_like.application.faults.trials import Duration
-from jepsen_like.application.measuring.measurements import Measurements
+from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import Broker, Connection, FaultSpan, Partition, Position
 from jepsen_like.chaos.nemesis import save_plan
 from raftkafka.cluster.faults.active_fault import FaultRecord

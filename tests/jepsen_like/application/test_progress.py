@@ -9,7 +9,7 @@ import pytest
 
 from jepsen_like.application.checks.progress import Backlog, backlogs, is_stuck, stuck_after_s
 from jepsen_like.application.logs import Logs
-from jepsen_like.application.measuring.measurements import Measurements
+from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import Client, MemberAction
 from raftkafka.protocol.api_keys import ApiKey
 from tests.jepsen_like.application.build import Run

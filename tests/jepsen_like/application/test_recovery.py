@@ -7,8 +7,8 @@ import math
 import pytest
 
 from jepsen_like.application.checks.recoveries import Recovery
-from jepsen_like.application.faults.resumption import InputTimes, activities_since, processing_resumed_s, regular_work_of
-from jepsen_like.application.measuring.measurements import Measurements
+from jepsen_like.application.checks.resumption import InputTimes, activities_since, processing_resumed_s, regular_work_of
+from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.verdict import Ending, Result
 from tests.jepsen_like.application.build import INVOICES, ORDERS, Run, working
 

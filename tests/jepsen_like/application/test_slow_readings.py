@@ -9,8 +9,8 @@ import pytest
 import time_machine
 
 from jepsen_like.application.measuring.sampling import Sampling
-from jepsen_like.application.measuring.setup_problems import SetupFailed
 from jepsen_like.application.outputs.settings import Outputs
+from jepsen_like.application.setup_problems import SetupFailed
 
 BEGAN_S = 1_000_000.0
 SAMPLE = [SimpleNamespace(id="7", sent_s=BEGAN_S)]

@@ -12,10 +12,10 @@ from click.testing import CliRunner
 from jepsen_like.application import kinds
 from jepsen_like.application.diagnosis.broker_access import BrokerAccess
 from jepsen_like.application.libraries import lines_for, wrapper_of
-from jepsen_like.application.measuring.setup_problems import SetupProblem, Symptom
 from jepsen_like.application.observations import Rejection
 from jepsen_like.application.reports.html_report import report_page
 from jepsen_like.application.reports.summary import MAX_LINES, summary_markdown, summary_text
+from jepsen_like.application.setup_problems import SetupProblem, Symptom
 from jepsen_like.application.short_plans import Experiment, ShortPlan
 from jepsen_like.application.verdict import Criteria, Ending, Verdict
 from raftkafka.cli.commands import commands

@@ -11,14 +11,13 @@ import pytest
 
 from jepsen_like.application import kinds
 from jepsen_like.application.analysis import Suspected, suspect
-from jepsen_like.application.faults import fail_fast
-from jepsen_like.application.faults.fail_fast import FailedFast, FailFast
 from jepsen_like.application.faults.schedule import FaultSchedule
 from jepsen_like.application.findings import Finding
+from jepsen_like.application.live.watch import Course
 from jepsen_like.application.observations import Observations
 from jepsen_like.application.outputs.settings import Guarantee, Outputs
-from jepsen_like.application.running import catch_up
-from jepsen_like.application.running.watch import Course
+from jepsen_like.application.running import catch_up, fail_fast
+from jepsen_like.application.running.fail_fast import FailedFast, FailFast
 from jepsen_like.application.settings import Application
 from jepsen_like.application.verdict import Criteria, Ending
 from raftkafka.cluster.waiting import wait_until

@@ -15,8 +15,11 @@ from jepsen_like.application.inputs.feeder import Feeder
 from jepsen_like.application.inputs.ids import IdFinder
 from jepsen_like.application.inputs.ledger import FedInput
 from jepsen_like.application.inputs.settings import Input
+from jepsen_like.application.live.pacer import Pacer
+from jepsen_like.application.live.rate import Progress
+from jepsen_like.application.live.throttle import Throttle
+from jepsen_like.application.live.watch import Watch
 from jepsen_like.application.logs import Logs
-from jepsen_like.application.measuring.rate import Progress
 from jepsen_like.application.observations import Observations
 from jepsen_like.application.outputs.appearances import Appearances, appearances_in
 from jepsen_like.application.outputs.commands import CommandReader
@@ -26,9 +29,6 @@ from jepsen_like.application.outputs.topics import TopicReader
 from jepsen_like.application.pipeline import Pipeline
 from jepsen_like.application.processes.command import Command
 from jepsen_like.application.processes.launcher import Launcher
-from jepsen_like.application.running.pacer import Pacer
-from jepsen_like.application.running.throttle import Throttle
-from jepsen_like.application.running.watch import Watch
 
 LATE_REPORT_S = 10.0
 """An input command may report a made id this long after the id has reached an output topic. The final analysis has no such limit."""

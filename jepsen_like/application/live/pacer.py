@@ -7,7 +7,7 @@ import time
 
 from jepsen_like.application.inputs.feeder import Feeder
 from jepsen_like.application.inputs.settings import MAX_RECORDS, Input
-from jepsen_like.application.measuring.rate import Progress, RateMeter
+from jepsen_like.application.live.rate import Progress, RateMeter
 
 DEFAULT_PER_S = 40.0
 LOAD_SHARE = 0.6

@@ -11,9 +11,9 @@ import time
 from jepsen_like.application import kinds, thresholds
 from jepsen_like.application.analysis import Suspected
 from jepsen_like.application.faults.schedule import FaultSchedule
+from jepsen_like.application.live.watch import Watch
 from jepsen_like.application.running.catch_up import deadline_s
 from jepsen_like.application.running.suspicions import Suspicions
-from jepsen_like.application.running.watch import Watch
 from jepsen_like.application.settings import Application
 
 _POLL_S = 0.5

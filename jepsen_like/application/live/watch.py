@@ -11,7 +11,7 @@ import attrs
 
 from jepsen_like.application.capture_files import LiveCaptures
 from jepsen_like.application.checks.recoveries import Recovery
-from jepsen_like.application.measuring.measurements import Measurements
+from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import FaultSpan, Observations
 from jepsen_like.application.open_transactions import blocked_until_s
 from jepsen_like.application.processes.instances import Instances

@@ -23,9 +23,9 @@ from jepsen_like.application.faults.recovery import FEW_INPUTS
 from jepsen_like.application.faults.trial_runner import TrialRunner
 from jepsen_like.application.faults.trials import Trial, step_of
 from jepsen_like.application.findings import counted, fault_during
-from jepsen_like.application.measuring.measurements import Measurements
-from jepsen_like.application.running.flow import Flow
-from jepsen_like.application.running.watch import ApplicationEnded, Watch
+from jepsen_like.application.live.flow import Flow
+from jepsen_like.application.live.watch import ApplicationEnded, Watch
+from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.settings import Application
 from jepsen_like.chaos.options import Options
 from raftkafka.cluster.faults.command import failover_s
@@ -61,7 +61,7 @@ def expected_duration_s(application: Application, options: Options, measured: Me
     return brokers_s + kills_s + commits_s + outage_s_of(options.seed, application.outage_s)
 
 
-class Search:
+class DefaultFaults:
     """Injects the default faults through the runner."""
 
     def __init__(

@@ -46,7 +46,7 @@ from jepsen_like.application.open_transactions import has_open_transaction
 from jepsen_like.application.pipeline import Traces
 from jepsen_like.application.setup_problems import Symptom
 from jepsen_like.application.thresholds import SETTLE_S
-from jepsen_like.application.verdict import Criteria, Ending, Result, Verdict
+from jepsen_like.application.verdict import Criteria, Ending, Reason, Result, Verdict
 
 
 def analyze(seen: Observations, ending: Ending, criteria: Criteria) -> Verdict:
@@ -77,7 +77,7 @@ class _Analysis:
         self._criteria = criteria
         self._logs = Logs(seen)
         self._incidents: list[Incident] = []
-        self._doubts = [*ending.doubts, *seen.gaps]
+        self._doubts = [*ending.omitted(Reason.CUT_SHORT), *seen.gaps]
 
         self._traces = Traces(seen, self._logs, ending.pipeline) if ending.pipeline else None
         self._comparison: Comparison | None = None
@@ -104,7 +104,7 @@ class _Analysis:
         self._incidents += check_stalls(seen, stalls, max_outage_s=self._criteria.max_outage_s)
         self._incidents += check_recoveries(seen, ending.recoveries)
         self._check_requests()
-        self._doubts += ending.unmet
+        self._doubts += ending.omitted(Reason.UNMET)
 
         setup_problem = ending.setup_problem
         if setup_problem is not None:
@@ -132,7 +132,10 @@ class _Analysis:
             clients=clients,
             faults=evidence.tested,
             tested=list(tested_texts(self._logs, evidence.tested, ending.pipeline, self._comparison)),
-            untested=[*untested_texts(seen, self._logs, evidence.tested, self._traces, is_verified=ending.is_verified), *ending.untested],
+            untested=[
+                *untested_texts(seen, self._logs, evidence.tested, self._traces, is_verified=ending.is_verified),
+                *ending.omitted(Reason.OPTIONAL),
+            ],
             lags=self._state.lags,
             doubts=self._doubts,
             start_s=seen.start_s,
@@ -188,7 +191,7 @@ class _Analysis:
 
     def _final_state(self) -> FinalState:
         seen = self._seen
-        is_cut_short = bool(seen.gaps or self._ending.doubts or self._ending.setup_problem)
+        is_cut_short = bool(seen.gaps or self._ending.is_cut_short or self._ending.setup_problem)
         is_fault_active = self._is_in_progress and seen.healed_s == math.inf
         backlogs = [] if is_cut_short or is_fault_active else progress.backlogs(seen, self._logs)
         if self._is_output_complete or self._ending.is_verified:

@@ -54,6 +54,25 @@ class Result(enum.Enum):
     UNKNOWN = "unknown"
 
 
+class Reason(enum.Enum):
+    """Why a run has left something untested, which decides what that means for its result."""
+
+    CUT_SHORT = enum.auto()
+    """The run did not get to its normal end. It cannot pass, and cannot call a missing input lost."""
+    UNMET = enum.auto()
+    """The run had to test something, but could not. It cannot pass."""
+    OPTIONAL = enum.auto()
+    """The run can pass without it."""
+
+
+@attrs.frozen
+class Omission:
+    """Something that a run has left untested. `text` is the sentence for the report."""
+
+    reason: Reason
+    text: str
+
+
 @attrs.define(kw_only=True)
 class Ending:
     """What the run knows apart from the observations."""
@@ -62,15 +81,21 @@ class Ending:
     setup_problem: SetupProblem | None = None
     is_verified: bool = False
     verify_failure: str = ""
-    doubts: list[str] = attrs.field(factory=list)
-    """What went wrong with the run itself, so that it did not get to its normal end."""
-    unmet: list[str] = attrs.field(factory=list)
-    """What the run had to test, but could not. It cannot pass then."""
-    untested: list[str] = attrs.field(factory=list)
-    """What else the default faults have left out."""
+    omissions: list[Omission] = attrs.field(factory=list)
     recoveries: list[Recovery] = attrs.field(factory=list)
     has_failed_fast: bool = False
     """Whether a suspicion has ended the faults early."""
+
+    @property
+    def is_cut_short(self) -> bool:
+        return bool(self.omitted(Reason.CUT_SHORT))
+
+    def omit(self, reason: Reason, *texts: str) -> None:
+        self.omissions += (Omission(reason, text) for text in texts)
+
+    def omitted(self, reason: Reason) -> list[str]:
+        """Returns the different sentences of the omissions that have this reason."""
+        return list(dict.fromkeys(omission.text for omission in self.omissions if omission.reason is reason))
 
 
 @attrs.frozen(kw_only=True)

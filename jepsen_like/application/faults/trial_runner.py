@@ -22,7 +22,7 @@ from jepsen_like.application.live.watch import Watch
 from jepsen_like.application.logs import Logs
 from jepsen_like.application.observations import End, FaultSpan, Observations, Process, Send
 from jepsen_like.application.processes.instances import Instances
-from jepsen_like.application.verdict import Ending
+from jepsen_like.application.verdict import Ending, Reason
 from raftkafka.cluster.faults.plans import Step
 from raftkafka.cluster.nodes import Nodes
 
@@ -77,8 +77,8 @@ class TrialRunner:
             self._schedule.note(f"no further faults: {error}")
             self.unmet.append(f"The remaining faults were not injected, because {error}.")
         finally:
-            ending.unmet += dict.fromkeys(self.unmet)
-            ending.untested += dict.fromkeys(self.untested)
+            ending.omit(Reason.UNMET, *dict.fromkeys(self.unmet))
+            ending.omit(Reason.OPTIONAL, *dict.fromkeys(self.untested))
             ending.recoveries += self.recoveries
 
     def run(self, trial: Trial) -> None:

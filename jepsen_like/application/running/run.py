@@ -56,7 +56,7 @@ from jepsen_like.application.settings import Application
 from jepsen_like.application.setup_problems import SetupFailed, Symptom
 from jepsen_like.application.short_plans import Faults, faults_before, planned_faults, write_short_plan
 from jepsen_like.application.thresholds import SETTLE_S
-from jepsen_like.application.verdict import Criteria, Ending
+from jepsen_like.application.verdict import Criteria, Ending, Omission, Reason
 from jepsen_like.chaos.options import ChaosError, InvalidOptions, Options, checked_plan
 from jepsen_like.chaos.reaper import Reaper
 from jepsen_like.chaos.reporting.progress import ProgressLine
@@ -221,10 +221,10 @@ class _Run:
         except SetupFailed as failure:
             self.ending.setup_problem = failure.problem.with_log_from(self.directory)
         except (ChaosError, ClusterError) as error:
-            self.ending.doubts.append(f"The run could not be completed: {error}")
+            self.ending.omit(Reason.CUT_SHORT, f"The run could not be completed: {error}")
         except KeyboardInterrupt:
             self.was_interrupted = True
-            self.ending.doubts.append(f"The run was interrupted after {time.time() - self._watch.course.start_s:.0f} s.")
+            self.ending.omit(Reason.CUT_SHORT, f"The run was interrupted after {time.time() - self._watch.course.start_s:.0f} s.")
 
     # --- before the faults
 
@@ -296,10 +296,10 @@ class _Run:
         except FailedFast as early_end:
             self._early_end = early_end
             self.ending.has_failed_fast = True
-            self.ending.untested.insert(0, "The remaining faults, because --fail-fast has ended the run.")
+            self.ending.omit(Reason.OPTIONAL, "The remaining faults, because --fail-fast has ended the run.")
         finally:
             self._watch.on_poll.remove(suspicions.look_if_due)
-            self.ending.unmet += instance_faults.control_failures
+            self.ending.omit(Reason.UNMET, *instance_faults.control_failures)
             self._heal(schedule)
 
     def _follow(self, schedule: FaultSchedule, fail_fast: FailFast | None) -> None:
@@ -326,9 +326,9 @@ class _Run:
             if poll_until(poll_health, timeout_s=HEALTHY_TIMEOUT_S, interval_s=0.1):
                 self._watch.course.healed_s = self._early_end.healthy_s if self._early_end else time.time()
             else:
-                self.ending.doubts.append(f"The cluster did not recover within {HEALTHY_TIMEOUT_S:.0f} s of the last fault.")
+                self.ending.omit(Reason.CUT_SHORT, f"The cluster did not recover within {HEALTHY_TIMEOUT_S:.0f} s of the last fault.")
         finally:
-            self.ending.doubts += schedule.crashes
+            self.ending.omit(Reason.CUT_SHORT, *schedule.crashes)
             schedule.save(self.directory)
             self.faults = planned_faults(schedule.records, schedule.attempts)
 
@@ -344,8 +344,8 @@ class _Run:
             feeder.feed_the_rest()
             if feeder.is_exhausted:
                 text = f"The input reached its limit of {MAX_RECORDS:,} records before the faults had ended. Lower --input-rate."
-                self.ending.doubts.append(text)
-        if self.ending.doubts:
+                self.ending.omit(Reason.CUT_SHORT, text)
+        if self.ending.is_cut_short:
             return
         settled_s = self._watch.course.healed_s + SETTLE_S
         self._watch.sleep(settled_s - time.time(), doing="letting the application work on the healed cluster")
@@ -370,11 +370,11 @@ class _Run:
         feeder.finish()
         self._watch.wait(lambda: feeder.is_done, timeout_s=math.inf, doing="waiting for the last inputs to be accepted")
         if feeder.error is not None:
-            self.ending.doubts.append(f"The run could not feed its input: {feeder.error.removesuffix('.')}.")
+            self.ending.omit(Reason.CUT_SHORT, f"The run could not feed its input: {feeder.error.removesuffix('.')}.")
         elif has_command and not accepts_input():
             # This comes first, because it also explains why the application has done no work.
             text = "No input was accepted after the last fault. Either the service rejects its input, or the input command hangs"
-            self.ending.unmet.insert(0, f"{text}; see input.log.")
+            self.ending.omissions.insert(0, Omission(Reason.UNMET, f"{text}; see input.log."))
 
     def _finish(self) -> None:
         """Reads the outputs and runs `--verify`, before or after it has stopped the application."""
@@ -392,7 +392,7 @@ class _Run:
         self._instances.stop()
         self._warn_of_survivors()
         self._stopped_s = time.time()
-        self.ending.unmet += self._instances.problems
+        self.ending.omit(Reason.UNMET, *self._instances.problems)
 
         if flow is not None and flow.outputs is not None:
             self._read_outputs_after_shutdown(flow)
@@ -419,11 +419,11 @@ class _Run:
         for reader in flow.command_readers:
             if reader.failure is not None and self.ending.setup_problem is None:
                 self.ending.pipeline = None
-                self.ending.unmet.append(f"The output was not checked, because {reader.name} {reader.failure}")
+                self.ending.omit(Reason.UNMET, f"The output was not checked, because {reader.name} {reader.failure}")
 
     def _verify(self, *, as_application: bool) -> None:
         text = self._application.verify
-        if text is None or self.ending.doubts or self.ending.setup_problem:
+        if text is None or self.ending.is_cut_short or self.ending.setup_problem:
             return
         self._watch.say("Running the --verify command.")
         inputs = self._flow.feeder.ledger.all() if self._flow else ()

@@ -15,7 +15,7 @@ from jepsen_like.application.inputs.ids import IdFinder
 from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import End, FaultSpan, Process
 from jepsen_like.application.outputs.topics import TopicReader
-from jepsen_like.application.verdict import Ending, Result
+from jepsen_like.application.verdict import Ending, Omission, Reason, Result
 from raftkafka.protocol.api_keys import ApiKey
 from tests.jepsen_like.application.build import Run, working
 from tests.jepsen_like.application.pipelines import IDS, A, B, C, D, fetched_four, pipeline_of, write
@@ -62,7 +62,7 @@ def test_fault_that_missed_its_moment_or_its_producer_has_not_landed() -> None:
 
 
 def test_essential_fault_that_never_landed_makes_the_result_unknown() -> None:
-    verdict = working().verdict(Ending(unmet=["The run could not test a crash."]))
+    verdict = working().verdict(Ending(omissions=[Omission(Reason.UNMET, "The run could not test a crash.")]))
     assert (verdict.result, verdict.reason) == (Result.UNKNOWN, "The run could not test a crash.")
 
 

@@ -12,7 +12,7 @@ from jepsen_like.application.outputs.expectation import expectation_of
 from jepsen_like.application.outputs.settings import Guarantee, Match, Range
 from jepsen_like.application.pipeline import Traces
 from jepsen_like.application.setup_problems import SetupProblem, Symptom
-from jepsen_like.application.verdict import Criteria, Ending, Result
+from jepsen_like.application.verdict import Criteria, Ending, Omission, Reason, Result
 from raftkafka.base.errors import ErrorCode
 from tests.jepsen_like.application.build import Run, working
 from tests.jepsen_like.application.pipelines import IDS, ONCE, A, B, C, D, causes, fetched_four, pipeline_of, verdict, write
@@ -131,7 +131,7 @@ def test_duplicates_that_the_application_removes_do_not_break_exactly_once(is_re
 
 def test_interrupted_run_calls_nothing_lost(run: Run) -> None:
     write(run, 21, A, B)
-    found = run.verdict(Ending(pipeline=pipeline_of(run), doubts=["The run was interrupted."]))
+    found = run.verdict(Ending(pipeline=pipeline_of(run), omissions=[Omission(Reason.CUT_SHORT, "The run was interrupted.")]))
     assert (found.result, "The output lacks 2 input records" in found.doubts[0]) == (Result.UNKNOWN, True)
 
 

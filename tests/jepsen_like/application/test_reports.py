@@ -18,7 +18,7 @@ from jepsen_like.application.reports.ci_reports import report_json, report_junit
 from jepsen_like.application.reports.html_report import report_page
 from jepsen_like.application.reports.report import Report
 from jepsen_like.application.reports.text_report import report_text
-from jepsen_like.application.verdict import LIMITS, Criteria, Ending, Verdict
+from jepsen_like.application.verdict import LIMITS, Criteria, Ending, Omission, Reason, Verdict
 from raftkafka.protocol.api_keys import ApiKey
 from tests.jepsen_like.application.build import Run, working
 
@@ -66,8 +66,8 @@ def test_client_id_stays_text() -> None:
         ((End.STOPPED, 0), Ending(verify_failure="It exited with code 1."), Criteria(), 1, "1", "0"),
         ((End.STOPPED, None), Ending(), Criteria(), 0, "0", "0"),
         ((End.STOPPED, None), Ending(), Criteria(fail_on=Severity.WARNING), 1, "1", "0"),
-        ((End.STOPPED, 0), Ending(doubts=["Interrupted."]), Criteria(), 3, "0", "1"),
-        ((End.EXITED, 1), Ending(doubts=["Interrupted."]), Criteria(), 1, "1", "0"),
+        ((End.STOPPED, 0), Ending(omissions=[Omission(Reason.CUT_SHORT, "Interrupted.")]), Criteria(), 3, "0", "1"),
+        ((End.EXITED, 1), Ending(omissions=[Omission(Reason.CUT_SHORT, "Interrupted.")]), Criteria(), 1, "1", "0"),
     ],
 )
 def test_exit_code_and_junit_agree(

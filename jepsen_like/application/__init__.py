@@ -2,6 +2,7 @@
 
 Read in this order:
 - `settings`: what the user has asked for. `thresholds` has every duration that can change a verdict.
+- `selection`: which trials the user has chosen. `trial_results` says what became of each.
 - `running`: one run, from starting the cluster to writing the reports. It uses these parts:
   - `inputs` sends the input, and `outputs` reads the outputs and says what they must contain.
   - `processes` starts the user's commands, and kills, pauses and stops the instances.

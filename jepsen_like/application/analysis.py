@@ -39,13 +39,14 @@ from jepsen_like.application.client_sections import client_sections
 from jepsen_like.application.coverage import tested_texts, untested_texts
 from jepsen_like.application.diagnosis.causes import Diagnosis
 from jepsen_like.application.diagnosis.setup_advice import no_output_advice, with_advice
-from jepsen_like.application.findings import Finding, Incident, counted, fault_before, findings_of
+from jepsen_like.application.findings import Finding, Incident, counted, counts_text, fault_before, findings_of
 from jepsen_like.application.logs import Logs
-from jepsen_like.application.observations import Observations
+from jepsen_like.application.observations import Observations, grouped
 from jepsen_like.application.open_transactions import has_open_transaction
 from jepsen_like.application.pipeline import Traces
 from jepsen_like.application.setup_problems import Symptom
 from jepsen_like.application.thresholds import SETTLE_S
+from jepsen_like.application.trial_results import with_errors
 from jepsen_like.application.verdict import Criteria, Ending, Reason, Result, Verdict
 
 
@@ -118,8 +119,9 @@ class _Analysis:
         if result is Result.UNKNOWN:
             reason = self._doubts.pop(0)
         else:
+            counts = counts_text([finding.label for finding in findings])
             tested_faults = [fault for fault, tested_clients in evidence.tested.items() if tested_clients]
-            reason = f"{_counts_of(findings)} for {counted(len(clients), 'client')} under {counted(len(tested_faults), 'fault')}."
+            reason = f"{counts} for {counted(len(clients), 'client')} under {counted(len(tested_faults), 'fault')}."
 
         ordered_findings = [finding for finding in findings if finding.client is None]
         for section in clients:
@@ -143,6 +145,7 @@ class _Analysis:
             measured=seen.measured,
             setup_problem=setup_problem,
             recoveries_s=longest_recoveries_s(seen, ending.recoveries),
+            trials=[with_errors(trial, filter(self._criteria.fails, findings)) for trial in ending.trials],
             leaderships=used_leaderships(seen),
             marks=marks_of(self._incidents, self._traces, self._comparison),
         )
@@ -173,13 +176,18 @@ class _Analysis:
 
     def _findings(self) -> list[Finding]:
         findings = []
-        for finding in findings_of(with_remedies_for_hangs(self._seen, self._incidents)):
-            client_id = None if finding.client is None else self._seen.identity(finding.client).client_id
-            allowed_by = self._criteria.allowance(finding.kind, client_id)
-            if not allowed_by and self._has_removed_duplicates(finding):
-                allowed_by = "the output, which shows that the application removes these duplicates"
-            findings.append(attrs.evolve(finding, allowed_by=allowed_by))
-        return findings
+        incidents = with_remedies_for_hangs(self._seen, self._incidents)
+        for option, alike in grouped(incidents, self._allowance).items():
+            for finding in findings_of(alike):
+                allowed_by = option
+                if not allowed_by and self._has_removed_duplicates(finding):
+                    allowed_by = "the output, which shows that the application removes these duplicates"
+                findings.append(attrs.evolve(finding, allowed_by=allowed_by))
+        return sorted(findings, key=lambda finding: finding.kind.severity is kinds.Severity.WARNING)
+
+    def _allowance(self, incident: Incident) -> str:
+        client_id = None if incident.client is None else self._seen.identity(incident.client).client_id
+        return self._criteria.allowance(incident.kind, client_id, incident.fault.trial if incident.fault else "")
 
     def _has_removed_duplicates(self, finding: Finding) -> bool:
         """Whether a producer's duplicates are only in topics that the application reads itself, and none of them has reached an output."""
@@ -317,14 +325,3 @@ class _Analysis:
         self._incidents += check_consumers(seen)
         self._incidents += check_storms(seen)
         self._incidents += check_connections(seen)
-
-
-def _counts_of(findings: Sequence[Finding]) -> str:
-    if not findings:
-        return "No findings"
-    labels = Counter(finding.label for finding in findings)
-    errors = counted(labels["error"], "error")
-    warnings = counted(labels["warning"], "warning")
-    if labels["allowed"]:
-        return f"{errors}, {warnings} and {counted(labels['allowed'], 'allowed finding')}"
-    return f"{errors} and {warnings}"

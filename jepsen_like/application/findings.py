@@ -152,3 +152,15 @@ def _quoted_start(data: Buffer) -> str:
 def counted(count: int, unit: str) -> str:
     """Returns, for example, `1 record` or `1,200 records`."""
     return f"{count:,} {unit}{'' if count == 1 else 's'}"
+
+
+def counts_text(finding_labels: Sequence[str]) -> str:
+    """Returns, for example, `1 error and 2 warnings`."""
+    if not finding_labels:
+        return "No findings"
+    labels = Counter(finding_labels)
+    errors = counted(labels["error"], "error")
+    warnings = counted(labels["warning"], "warning")
+    if labels["allowed"]:
+        return f"{errors}, {warnings} and {counted(labels['allowed'], 'allowed finding')}"
+    return f"{errors} and {warnings}"

@@ -295,6 +295,8 @@ class FaultSpan:
     """The step of the instance's work that it was aimed at in vain."""
     shortfall: str = ""
     """Why it has not tested what it is meant to test, as a clause."""
+    trial: str = ""
+    """The name of the trial to which it belongs, if any."""
 
 
 @attrs.define(kw_only=True)

@@ -11,6 +11,7 @@ from jepsen_like.application.inputs.settings import Input
 from jepsen_like.application.outputs.settings import Outputs
 from jepsen_like.application.processes.container import engine_named_by
 from jepsen_like.application.processes.control import Controls
+from jepsen_like.application.selection import Allowance, Selection
 from jepsen_like.application.thresholds import START_TIMEOUT_S
 from raftkafka.faults.parser import ZONES
 
@@ -30,8 +31,8 @@ class Application:
     verify: str | None = None
     verifies_while_running: bool = False
     fails_on_warnings: bool = False
-    allowed: Sequence[tuple[str, str | None]] = ()
-    """The names of the findings that do not fail the run, each with a client id, or with None for all clients."""
+    allowed: Sequence[Allowance] = ()
+    selection: Selection = attrs.field(factory=Selection)
     has_own_faults: bool = False
     has_time_limit: bool = False
     """Whether the user has given `--time`. Otherwise the default faults take as long as they need."""
@@ -71,4 +72,4 @@ class Application:
 
     def allows(self, finding_name: str) -> bool:
         """Whether the user has allowed findings of this name for the whole application."""
-        return (finding_name, None) in self.allowed
+        return Allowance(finding_name) in self.allowed

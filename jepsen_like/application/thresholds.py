@@ -72,6 +72,14 @@ then starts its tasks after the 300 s of `scheduled.rebalance.max.delay.ms`.
 """
 RESUMED_INPUT_COUNT = 12
 """This many consecutive inputs must be processed. The run's own inputs have as many keys, so they reach every partition that is in use."""
+REJECTION_WINDOW = 120
+"""After a rejected input, this many inputs must show the usual share of rejections. With one in ten rejected, they hardly ever do."""
+PENDING_INPUTS_S = 60.0
+"""Only the inputs from this long before a wait can show a recovery. If none was accepted for as long, the input command may hang."""
+RARE_COMMITS_S = 10.0
+"""If an application commits less often than this, only the faults that concern its commits wait for one."""
+REACTION_S = 0.6
+"""The shortest wait after a fault. Clients need that long to react, and the brokers to record the reaction."""
 MIN_REGULAR_BATCHES = 2
 """A partition with fewer batches before the first fault may get none for minutes, so no recovery waits for it."""
 

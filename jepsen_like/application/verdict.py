@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import enum
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 import attrs
 
@@ -18,7 +18,9 @@ from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import FaultSpan, Leadership
 from jepsen_like.application.outputs.settings import Guarantee, Outputs
 from jepsen_like.application.pipeline import Pipeline
+from jepsen_like.application.selection import Allowance
 from jepsen_like.application.setup_problems import SetupProblem
+from jepsen_like.application.trial_results import TrialResult
 
 LIMITS = (
     "What the application did with a record. Fetched does not mean processed, so only a check of the output finds a commit before "
@@ -53,6 +55,14 @@ class Result(enum.Enum):
     FAILED = "failed"
     UNKNOWN = "unknown"
 
+    @property
+    def exit_code(self) -> int:
+        return {Result.PASSED: 0, Result.FAILED: 1, Result.UNKNOWN: 3}[self]
+
+
+def worst_of(results: Iterable[Result]) -> Result:
+    return max(results, key=[Result.PASSED, Result.UNKNOWN, Result.FAILED].index)
+
 
 class Reason(enum.Enum):
     """Why a run has left something untested, which decides what that means for its result."""
@@ -83,6 +93,7 @@ class Ending:
     verify_failure: str = ""
     omissions: list[Omission] = attrs.field(factory=list)
     recoveries: list[Recovery] = attrs.field(factory=list)
+    trials: list[TrialResult] = attrs.field(factory=list)
     has_failed_fast: bool = False
     """Whether a suspicion has ended the faults early."""
 
@@ -100,12 +111,12 @@ class Ending:
 
 @attrs.frozen(kw_only=True)
 class Criteria:
-    """What makes a run fail, and whether it is meaningless without a fault. `settings.Application` explains `allowed`."""
+    """What makes a run fail, and whether it is meaningless without a fault."""
 
     max_outage_s: float | None = None
     fail_on: Severity = Severity.ERROR
     needs_faults: bool = True
-    allowed: Sequence[tuple[str, str | None]] = ()
+    allowed: Sequence[Allowance] = ()
     usual_replicas: int = 3
     input_topic: str | None = None
     broker_access: BrokerAccess = attrs.field(factory=BrokerAccess)
@@ -118,11 +129,12 @@ class Criteria:
             return False
         return finding.kind.severity is Severity.ERROR or self.fail_on is Severity.WARNING
 
-    def allowance(self, kind: Kind, client_id: str | None) -> str:
-        """Returns the option that allows findings of this kind and client, or an empty string."""
+    def allowance(self, kind: Kind, client_id: str | None, trial_name: str = "") -> str:
+        """Returns the option that allows findings of this kind and client in a trial, or an empty string."""
         name = kind.name
-        if any(allowed in (name, kind.title) and client in (None, client_id) for allowed, client in self.allowed):
-            return "--allow"
+        for allowed in self.allowed:
+            if allowed.finding in (name, kind.title) and allowed.client_id in (None, client_id) and allowed.covers_trial(trial_name):
+                return "--allow"
         if self.outputs is None:
             return ""
         if name in _ALLOWED_BY_GUARANTEE[self.outputs.guarantee]:
@@ -154,6 +166,7 @@ class Verdict:
     setup_problem: SetupProblem | None = None
     recoveries_s: Mapping[FaultSpan, float] = attrs.field(factory=dict)
     """The longest time that the application needed to resume all its work after each fault for which the run has seen it do so."""
+    trials: Sequence[TrialResult] = ()
     leaderships: Sequence[Leadership] = ()
     marks: Mapping[str, Sequence[float]] = attrs.field(factory=dict)
     """`chart_data` explains these two."""
@@ -165,4 +178,4 @@ class Verdict:
 
     @property
     def exit_code(self) -> int:
-        return {Result.PASSED: 0, Result.FAILED: 1, Result.UNKNOWN: 3}[self.result]
+        return self.result.exit_code

@@ -10,13 +10,14 @@ from typing import TYPE_CHECKING, Any
 import click
 from click.core import ParameterSource
 
-from raftkafka.cli import instance_options
+from raftkafka.cli import instance_options, trial_options
 from raftkafka.cli.chaos_sections import ChaosOption, Number, Section, option
 from raftkafka.cli.config_file import load_config, with_tables_of_file
 from raftkafka.cli.input_options import INPUT_OPTIONS, INPUTS, check_input_options, input_of
 from raftkafka.cli.output_options import OUTPUT_OPTIONS, outputs_of
 
 if TYPE_CHECKING:
+    from jepsen_like.application.selection import Allowance
     from jepsen_like.application.settings import Application
 
 FAULT_CHOICES = ("--faults", "--plan", "--scenario", "--fault-interval", "--overlap")
@@ -42,6 +43,7 @@ _OPTIONS = (
     *INPUT_OPTIONS,
     *OUTPUT_OPTIONS,
     *instance_options.OPTIONS,
+    *trial_options.OPTIONS,
     option(
         "--topics",
         section=Section.APPLICATION,
@@ -78,9 +80,9 @@ _OPTIONS = (
         "--allow",
         section=Section.RESULT,
         needs="--run",
-        metavar="FINDING[:CLIENT]",
+        metavar="FINDING[@TRIAL][:CLIENT]",
         multiple=True,
-        help="Accept this finding, for all clients or for one client id. Repeat the option for more.",
+        help="Accept this finding, everywhere, or only in the trials that match, or only for one client id. Repeat the option for more.",
     ),
     option(
         "--start-timeout",
@@ -209,12 +211,26 @@ def check_application_options(context: click.Context) -> None:
     _check_default_faults(context, given)
 
 
+def _on_command_line(context: click.Context) -> set[str]:
+    sources = {name: context.get_parameter_source(each.name or "") for name, each in given_options(context).items()}
+    return {name for name, source in sources.items() if source is ParameterSource.COMMANDLINE}
+
+
+def _without_trials_of_file(context: click.Context) -> dict[str, Any]:
+    """Returns the values that undo the file's choice of trials if the command line has other faults. One job keeps `{job}` in use."""
+    on_command_line = _on_command_line(context)
+    if on_command_line.isdisjoint(FAULT_CHOICES):
+        return {}
+    neutral = {"only": (), "skip": (), "budget": None, "shard": None, "jobs": 1 if context.params["jobs"] else None}
+    return {name: value for name, value in neutral.items() if f"--{name}" not in on_command_line}
+
+
 def _check_default_faults(context: click.Context, given: Mapping[str, ChaosOption]) -> None:
     """Raises a usage error if an option of the default faults is combined with other faults.
 
     Faults on the command line replace those of the file, so that a run can be repeated with its plan.
     """
-    on_command_line = {name for name, each in given.items() if context.get_parameter_source(each.name or "") is ParameterSource.COMMANDLINE}
+    on_command_line = _on_command_line(context)
     is_used = {"--outage": "--outage" in given, "--data-loss": context.params["may_lose_data"]}
     for choice, name in itertools.product(FAULT_CHOICES, is_used):
         is_replaced = choice in on_command_line and name not in on_command_line
@@ -233,7 +249,7 @@ def application_of(context: click.Context) -> Application:
     from raftkafka.cluster.layout import ClusterError
     from raftkafka.cluster.network.advertising import checked_host
 
-    values = with_tables_of_file(context)
+    values = with_tables_of_file(context) | _without_trials_of_file(context)
     given = given_options(context).keys()
     may_crash = not given.isdisjoint(_CRASH_BY_DEFAULT) if values["crash"] is None else values["crash"]
     if values["outage_s"] and not may_crash:
@@ -251,6 +267,7 @@ def application_of(context: click.Context) -> Application:
         controls=instance_options.controls_of(values),
         fails_on_warnings=values["fail_on"] == "warning",
         allowed=[_allowance(text) for text in values["allow"]],
+        selection=trial_options.selection_of(values),
         has_own_faults=not given.isdisjoint(FAULT_CHOICES),
         has_time_limit="--time" in given,
         may_crash=may_crash,
@@ -292,11 +309,15 @@ def _check_topics(values: dict[str, Any]) -> None:
             raise click.UsageError(f"{name}: {topic} is an internal topic.")
 
 
-def _allowance(text: str) -> tuple[str, str | None]:
+def _allowance(text: str) -> Allowance:
     from jepsen_like.application.kinds import NAMES
+    from jepsen_like.application.selection import Allowance
     from raftkafka.faults.kinds import suggestion
 
-    name, colon, client_id = text.partition(":")
+    finding, colon, client_id = text.partition(":")
+    name, at_sign, pattern = finding.partition("@")
+    if at_sign and not pattern:
+        raise click.UsageError(f"--allow: {text[:200]!r} needs the name of a trial or a pattern after the @.")
     if name not in NAMES:
         raise click.UsageError(f"--allow: there is no finding {name[:200]!r}. {suggestion(name[:200], NAMES)}They are: {', '.join(NAMES)}.")
-    return name, client_id if colon else None
+    return Allowance(name, client_id if colon else None, pattern or None)

@@ -13,7 +13,7 @@ from click.core import ParameterSource
 from raftkafka.base.advice import own_name
 
 
-def command_line(context: click.Context, *, without: Collection[str] = ()) -> str:
+def command_line(context: click.Context, *, seed: int, without: Collection[str] = ()) -> str:
     """Returns every option of the user's command line, except `--seeds` and those in `without`, and always the seed."""
     home = os.environ.get("RAFTKAFKA_HOME")
     words = [*([f"RAFTKAFKA_HOME={shlex.quote(home)}"] if home and context.params["cluster"] else []), own_name(), "chaos"]
@@ -21,7 +21,7 @@ def command_line(context: click.Context, *, without: Collection[str] = ()) -> st
         name = parameter.name or ""
         is_given = name == "seed" or context.get_parameter_source(name) is ParameterSource.COMMANDLINE
         if is_given and parameter.opts[0] not in ("--seeds", *without):
-            words += _words_of(parameter, context.params[name])
+            words += _words_of(parameter, seed if name == "seed" else context.params[name])
     return " ".join(words)
 
 

@@ -1,4 +1,4 @@
-"""`raftkafka chaos`, which `make chaos` calls, and `raftkafka check`. Exit codes: 0 passed, 1 failed, 2 bad input, 3 unknown."""
+"""`raftkafka chaos`, which `make chaos` calls, `chaos-merge` and `check`. Exit codes: 0 passed, 1 failed, 2 bad input, 3 unknown."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import click
 from click.core import ParameterSource
 
 from raftkafka.cli.application_options import application_options, check_application_options
-from raftkafka.cli.application_runs import run_application_tests
+from raftkafka.cli.application_runs import merge_shard_reports, run_application_tests
 from raftkafka.cli.chaos_command_line import command_line
 from raftkafka.cli.chaos_sections import Section, option
 from raftkafka.cli.fault_options import MAX_CHAOS_NODES, fault_list, fixed_plan, overlap_option, scenario_option, with_plan_lines
@@ -105,7 +105,7 @@ def _positive_seconds(_context: click.Context, _parameter: click.Parameter, seco
     type=float,
     callback=_positive_seconds,
     metavar="SECONDS",
-    help="Fail the run if an outage lasts longer. By default, outages are only reported.",
+    help="Fail the run if an outage lasts longer. With --run, also stop waiting then. By default, outages are only reported.",
 )
 @option("--seed", section=Section.FAULTS, type=int, default=1, show_default=True, help="The random seed for faults and client operations.")
 @option(
@@ -188,6 +188,7 @@ def chaos(context: click.Context, /, **values: Any) -> None:
     \b
       raftkafka chaos --run ./service --input-topic orders --output-topic bills
       raftkafka chaos --config chaos.toml --seeds 3
+      raftkafka chaos --config chaos.toml --jobs 4 --budget 3m
 
     Test the brokers. By default, the command starts three brokers and its built-in clients, and checks the history that these record.
 
@@ -243,13 +244,13 @@ def _shared_options(context: click.Context) -> Options:
     from raftkafka.cluster.faults.plans import DEFAULT_FAULTS, plan_length_s
 
     values = context.params
-    script = fixed_plan(context)
+    script = fixed_plan(context, seed=values["seed"])
     options = Options(
         time_s=values["time_s"] or (plan_length_s(script) + AFTER_THE_LAST_FAULT_S if script else DEFAULT_TIME_S),
         cluster=values["cluster"],
         script=script,
         min_after_plan_s=AFTER_THE_LAST_FAULT_S if script and values["time_s"] is None else None,
-        command=command_line(context),
+        command=command_line(context, seed=values["seed"]),
         faults=DEFAULT_FAULTS if values["faults"] is None else values["faults"],
         fault_interval_s=values["fault_interval_s"],
         overlap=values["overlap"],
@@ -317,6 +318,34 @@ def _reject_with_steady_rate(context: click.Context) -> None:
             raise click.UsageError(f"--{name.replace('_', '-')} cannot be combined with --steady-rate, which chooses the clients.")
     if context.params["workers"] == 0:
         raise click.UsageError("--steady-rate needs at least one producer, but --workers is 0.")
+
+
+@click.command("chaos-merge")
+@click.argument("directories", nargs=-1, required=True, type=click.Path(exists=True, path_type=Path))
+@click.option(
+    "--output",
+    type=click.Path(path_type=Path),
+    callback=writable_folder,
+    default=Path("reports/chaos"),
+    show_default=True,
+    help="The directory for the merged reports.",
+)
+def chaos_merge(directories: tuple[Path, ...], output: Path) -> None:
+    """Merge the reports of `chaos --shard`.
+
+    The command searches DIRECTORIES for the reports of shards, and writes one report for each seed. The result is unknown if a shard is
+    missing.
+
+    Exit codes: 0 passed, 1 failed, 2 bad input, 3 unknown.
+    """
+    from jepsen_like.chaos.options import ChaosError
+    from raftkafka.base.printable import printable
+
+    try:
+        sys.exit(merge_shard_reports(directories, output))
+    except ChaosError as error:
+        click.echo(printable(str(error)), err=True)
+        sys.exit(BAD_INPUT)
 
 
 @click.command("check")

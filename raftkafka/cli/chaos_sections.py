@@ -19,6 +19,7 @@ class Section(enum.StrEnum):
     INPUT = "Your application's input"
     OUTPUT = "Your application's output"
     RESULT = "Your application's faults and result"
+    TRIALS = "Your application's trials and their time"
     CONTAINER = "Your application in a container"
     BUILT_IN_CLIENTS = "The brokers under built-in clients (without --run)"
     RUNNING_CLUSTER = "A running cluster (without --run)"

@@ -11,7 +11,7 @@ from pathlib import Path
 import click
 
 from raftkafka.cli.balance_command import balance
-from raftkafka.cli.chaos_commands import chaos, check
+from raftkafka.cli.chaos_commands import chaos, chaos_merge, check
 from raftkafka.cli.cluster_commands import cluster_group, repeatable
 from raftkafka.cli.console_command import console
 from raftkafka.cli.elastic_commands import roll, scale_in, scale_out, secure, wipe
@@ -31,7 +31,7 @@ SECTIONS = {
     "Run a cluster": ("cluster", "broker", "console", "balance", "recover-quorum"),
     "Learn": ("learn", "lab", "rules", "site"),
     "Simulate": ("sim", "sim-many", "sim-search", "sim-shrink", "sim-coverage", "sim-speed", "profiles"),
-    "Test and measure": ("chaos", "check", "bench"),
+    "Test and measure": ("chaos", "chaos-merge", "check", "bench"),
     "Configure and integrate": ("config", "apis", "generate"),
 }
 KAFKA_TOOLS = {
@@ -167,6 +167,7 @@ def config_check(path: str, overrides: tuple[str, ...]) -> None:
 
 commands.add_command(balance)
 commands.add_command(chaos)
+commands.add_command(chaos_merge)
 commands.add_command(check)
 commands.add_command(console)
 commands.add_command(generate)

@@ -125,6 +125,8 @@ def _checked(option: click.Parameter, value: Any, directory: Path) -> Any:
             values = [str(each) if type(each) is int else each for each in values]
         _require(all(isinstance(each, str) for each in values), "a list of strings", value)
         return values
+    if option.metavar == "DURATION" and type(value) in (int, float):
+        return str(value)
     if isinstance(option.type, click.types.BoolParamType):
         _require(isinstance(value, bool), "true or false", value)
     elif isinstance(option.type, click.types.IntParamType):

@@ -38,7 +38,7 @@ overlap_option = option(
 )
 
 
-def fixed_plan(context: click.Context) -> tuple[Step, ...]:
+def fixed_plan(context: click.Context, *, seed: int) -> tuple[Step, ...]:
     """Returns the steps of `--plan` or `--scenario`, or none if the faults are random. Raises a usage error for invalid input."""
     from raftkafka.cluster.faults.plans import KAFKA_FAILOVER_S, NO_FAULTS, scenario_plan
     from raftkafka.faults.kinds import InvalidFault
@@ -63,10 +63,10 @@ def fixed_plan(context: click.Context) -> tuple[Step, ...]:
         if is_given and (name in on_command_line or "--plan" not in on_command_line):
             raise click.UsageError(f"{name} cannot be combined with {chosen}, which gives the time of each fault.")
     if given["plan_file"] is not None:
-        return _chaos_plan(context).steps
+        return _chaos_plan(context, seed=seed).steps
     is_like_kafka = given["system"] == "kafka" or given["like_kafka"]
     try:
-        return scenario_plan(given["scenario"], seed=given["seed"], failover_s=KAFKA_FAILOVER_S if is_like_kafka else 0.0)
+        return scenario_plan(given["scenario"], seed=seed, failover_s=KAFKA_FAILOVER_S if is_like_kafka else 0.0)
     except InvalidFault as error:
         raise click.UsageError(str(error)) from None
 
@@ -125,12 +125,12 @@ def print_notices(source: str, notices: Iterable[str]) -> None:
         click.echo(f"Notice: {source}: {notice}", err=True)
 
 
-def _chaos_plan(context: click.Context) -> Plan:
+def _chaos_plan(context: click.Context, *, seed: int = 1) -> Plan:
     """Parses the plan of `raftkafka chaos` for the nodes that the run will have. Raises a usage error."""
     from raftkafka.cluster.faults.plans import parse_whole_plan, plan_for_running_cluster
     from raftkafka.faults.kinds import InvalidFault, Runtime
 
-    path, seed = context.params["plan_file"], context.params["seed"]
+    path = context.params["plan_file"]
     if _PLAN_TEXT not in context.meta:  # A pipe can be read only once.
         context.meta[_PLAN_TEXT] = plan_text(path)
     text = context.meta[_PLAN_TEXT]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import subprocess
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
@@ -115,7 +116,7 @@ def variables_of(values: Mapping[str, Any]) -> dict[str, str]:
             raise click.UsageError(f"--env needs NAME=VALUE, with no spaces in the name, but {name[:80]!r} does not begin such a pair.")
         if variables.get(name, value) != value:
             warn(f"--env sets {name!r} several times. Only the last value is used.")
-        _warn_of_near_misses(value, where=f"--env {name!r}")
+        _warn_of_near_misses(value, where=f"--env {name!r}", has_jobs=values["jobs"] is not None)
         variables[name] = value
     return variables
 
@@ -133,7 +134,7 @@ def controls_of(values: Mapping[str, Any]) -> Controls:
         controls = Controls(commands=commands)
     else:
         controls = Controls(commands=commands, container=values["container"], engine=_engine(values))
-        _check_containers(values["container"], engine=controls.engine, instance_count=values["instances"])
+        _check_containers(values["container"], engine=controls.engine, instance_count=values["instances"], job_count=values["jobs"])
     _warn_of_placeholders_in_commands(values, is_run_expanded=not controls.are_signals)
     return controls
 
@@ -147,17 +148,23 @@ def _engine(values: Mapping[str, Any]) -> str:
     return engine
 
 
-def _check_containers(template: str, *, engine: str, instance_count: int) -> None:
+def _check_containers(template: str, *, engine: str, instance_count: int, job_count: int | None) -> None:
     """Raises a usage error unless each instance has a valid name of its own, which no running container has."""
     from jepsen_like.application.processes.container import Container, is_valid_name
 
     if instance_count > 1 and "{instance}" not in template:
         raise click.UsageError("--container must contain {instance}, because each of the --instances needs a container of its own.")
-    for instance in range(1, instance_count + 1):
-        name = template.replace("{instance}", str(instance))
+    if job_count is None and "{job}" in template:
+        raise click.UsageError("--container contains {job}, which needs --jobs. For a single cluster, pass --jobs 1.")
+    job_numbers = range(1, (job_count or 1) + 1)
+    if len(job_numbers) > 1 and "{job}" not in template:
+        raise click.UsageError("--container must contain {job}, because each of the --jobs needs containers of its own.")
+    for job, instance in itertools.product(job_numbers, range(1, instance_count + 1)):
+        name = template.replace("{instance}", str(instance)).replace("{job}", str(job))
         if not is_valid_name(name):
             raise click.UsageError(
-                f"--container: {template[:200]!r} is no container name. It may have letters, digits, '_', '.', '-' and {{instance}}."
+                f"--container: {template[:200]!r} is no container name. "
+                f"It may have letters, digits, '_', '.', '-', {{instance}} and {{job}}."
             )
         probe = Container(name=name, engine=engine).is_running_command()
         try:
@@ -178,13 +185,15 @@ def _warn_of_placeholders_in_commands(values: Mapping[str, Any], *, is_run_expan
     for name, command in commands.items():
         is_expanded = is_run_expanded if name == "--run" else name.endswith("-command")
         if is_expanded:
-            _warn_of_near_misses(command, where=name)
+            _warn_of_near_misses(command, where=name, has_jobs=values["jobs"] is not None)
         elif found := placeholders_in(command):
             warn(f"{name} contains {found[0]}, which is not replaced there. For its value, pass --env NAME={found[0]} and write $NAME.")
 
 
-def _warn_of_near_misses(text: str, *, where: str) -> None:
-    from jepsen_like.application.processes.placeholders import near_misses
+def _warn_of_near_misses(text: str, *, where: str, has_jobs: bool) -> None:
+    from jepsen_like.application.processes.placeholders import JOB, near_misses, placeholders_in
 
+    if JOB in placeholders_in(text) and not has_jobs:
+        warn(f"{where} contains {JOB}, which stays as it is without --jobs. For a single cluster, pass --jobs 1.")
     for written, placeholder in near_misses(text).items():
         warn(f"{where} contains {written}, which is no placeholder and stays as it is. Did you mean {placeholder}?")

@@ -19,6 +19,7 @@ from jepsen_like.application.reports.ci_reports import report_json
 from jepsen_like.application.setup_problems import SetupProblem, Symptom
 from jepsen_like.application.short_plans import ShortPlan
 from jepsen_like.application.traits import TRAIT_ORDER
+from jepsen_like.application.trial_results import TrialOutcome, TrialResult
 from raftkafka.cli.application_options import application_of, check_application_options
 from raftkafka.cli.chaos_commands import chaos
 from raftkafka.cli.commands import commands
@@ -111,6 +112,7 @@ def full_report() -> dict[str, Any]:
     verdict = attrs.evolve(
         verdict,
         clients=[client],
+        trials=[TrialResult(name="plan/1", purpose="a crash", is_essential=True, outcome=TrialOutcome.NOT_TESTED)],
         findings=[attrs.evolve(verdict.findings[0], timeline=[(1.0, "An event.")])],
         lags=[GroupLag(group="billing", topic="orders", uncommitted=1, unfetched=1)],
         measured=Measurements(start_s=1.0),

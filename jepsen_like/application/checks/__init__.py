@@ -1,6 +1,7 @@
 """The checks, which are pure functions of the observations. Read in this order:
 
 - `effects`: which clients a fault has hit. `evidence`: whether the run has tested anything.
+- `recovery_state`: whether the application works again after a trial, from `resumption` and `rejections`. `recoveries` has the findings.
 - `progress`: whether every client works again after the faults.
 - `end_to_end`: whether the output has each input. `losses` decides which of the missing inputs are lost.
 - `sample_doubts`: whether the measured expectation was wrong.

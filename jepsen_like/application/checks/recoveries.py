@@ -1,4 +1,4 @@
-"""Judges how long the application needed to resume all its work after the faults of the brokers."""
+"""Judges how long the application needed to resume all its work after each trial."""
 
 from __future__ import annotations
 
@@ -28,6 +28,12 @@ class Recovery:
     has_resumed: bool
     slowest_activity: str
     """The part of the work that resumed last or never, such as "fetch orders-1"."""
+    follows_failover: bool = True
+    """Whether a leader or a coordinator had changed. The application's own restart may take long without a warning."""
+    has_users_limit: bool = False
+    """Whether `--max-outage` limited the wait."""
+    after_return_s: float | None = None
+    """If the application did not resume while the fault lasted, but soon after its end, how long that took."""
 
 
 def longest_recoveries_s(seen: Observations, recoveries: Sequence[Recovery]) -> dict[FaultSpan, float]:
@@ -40,12 +46,12 @@ def longest_recoveries_s(seen: Observations, recoveries: Sequence[Recovery]) -> 
 
 
 def check_recoveries(seen: Observations, recoveries: Sequence[Recovery]) -> Iterator[Incident]:
-    """Yields the recoveries that were slow, and the one that did not happen."""
+    """Yields the recoveries that were slow, and those that did not happen."""
     for recovery in recoveries:
         if not recovery.has_resumed:
-            kind = kinds.NO_RECOVERY
+            kind = kinds.OUTAGE if recovery.has_users_limit else kinds.NO_RECOVERY
             outcome = f"did not {recovery.slowest_activity} within {recovery.took_s:.0f} s"
-        elif recovery.took_s > SLOW_NOTICE_S + recovery.usual_s:
+        elif recovery.follows_failover and recovery.took_s > SLOW_NOTICE_S + recovery.usual_s:
             kind = kinds.SLOW_RECOVERY
             outcome = f"needed {recovery.took_s:.1f} s to {recovery.slowest_activity}"
         else:
@@ -54,6 +60,9 @@ def check_recoveries(seen: Observations, recoveries: Sequence[Recovery]) -> Iter
         if not recovery.absent_nodes:
             state = "the cluster was healthy again"
         example = f"At {seen.when(recovery.since_s)}, {state}. From then on, the application {outcome}."
+        if recovery.after_return_s is not None:
+            end = f"{nodes_text(recovery.absent_nodes)} had returned" if recovery.absent_nodes else "the fault had ended"
+            example += f" It resumed as soon as {end}, after {recovery.after_return_s:.1f} s."
         yield Incident(kind=kind, client=None, fault=_fault_of(seen, recovery), example=example)
 
 

@@ -16,7 +16,7 @@ from random import Random
 import attrs
 
 from jepsen_like.application.activity import since
-from jepsen_like.application.faults.trials import MAX_ATTEMPTS, Duration, Trial, rotated, step_of, usage_of
+from jepsen_like.application.faults.trials import MAX_ATTEMPTS, Duration, Landing, Trial, rotated, step_of, usage_of
 from jepsen_like.application.observations import Observations, Partition, Send, grouped
 from raftkafka.cluster.faults.plans import Step
 
@@ -68,24 +68,25 @@ class BrokerPlan:
         for at_s, client in itertools.product((0.2, 1.3), clients):
             text = f"inject-error all api=Produce error=NOT_ENOUGH_REPLICAS times=1 {client}"
             steps.append(step_of(text, rng, at_s=at_s, duration_s=1.0 + self._extra_s))
-        return [self._producer_trial(steps, "a rejected Produce request")]
+        return [self._producer_trial("request/rejected-produce", steps, "a rejected Produce request")]
 
     def _aborts(self, rng: Random) -> list[Trial]:
         """Returns errors after which a transaction must abort."""
         sends = [send for send in self._running_sends if send.header.is_transactional]
         commits = [commit for commit in self._seen.commits if commit.is_transactional]
-        texts = []
+        texts = {}
         for client in self._client_options(sends[-1:]):
             # The transaction of a mere producer must leave records behind, which a consumer then has to skip.
             execute = "" if commits else "execute=true"
-            texts.append(
+            texts["request/abort-at-produce"] = (
                 f"inject-error all api=Produce topic={sends[-1].partition.topic} error=UNKNOWN_SERVER_ERROR times=1 {client} {execute}"
             )
         if any(commit.is_member for commit in commits):
-            texts.append("inject-error all api=TxnOffsetCommit error=ILLEGAL_GENERATION times=1")
+            texts["request/abort-at-commit"] = "inject-error all api=TxnOffsetCommit error=ILLEGAL_GENERATION times=1"
         duration_s = BRIEF_S + max(self._extra_s, self._seen.measured.commit_interval_s or 0.0)
         return [
-            Trial(steps=[step_of(text, rng, duration_s=duration_s)], purpose="an aborted transaction", is_essential=True) for text in texts
+            Trial(name=name, steps=[step_of(text, rng, duration_s=duration_s)], purpose="an aborted transaction", is_essential=True)
+            for name, text in texts.items()
         ]
 
     def _against_producers(self, rng: Random) -> list[Trial]:
@@ -94,7 +95,7 @@ class BrokerPlan:
             # A longer fault drops only a few responses, or else it would be an outage.
             text = f"drop-response all api=Produce {'times=3' if self._extra_s else ''}"
             step = step_of(text, rng, duration_s=BRIEF_S + self._extra_s)
-            trials.append(self._producer_trial([step], "a lost Produce response"))
+            trials.append(self._producer_trial("request/lost-produce-response", [step], "a lost Produce response"))
         return [*trials, *self._crashes_with_lag(rng)]
 
     def _crashes_with_lag(self, rng: Random) -> list[Trial]:
@@ -102,6 +103,7 @@ class BrokerPlan:
 
         The lag also blocks the commits and the input on that broker, so a crash at a time of the run's choosing often finds no write.
         """
+        name = "broker/kill-leader-with-lag"
         purpose = "the crash of a leader whose followers lag"
         duration_s = LAG_MS / 1000 + BRIEF_S + self._extra_s + self._failover_s
 
@@ -110,11 +112,11 @@ class BrokerPlan:
 
         if not self._produces_regularly or not self._running_sends:
             leaders = [leader_of(partition) for partition in used_partitions(self._seen)] or ["leader"]
-            return [Trial(steps=crash(rng.choice(leaders)), purpose=purpose, duration=Duration.UNTIL_RECOVERED)]
+            return [Trial(name=name, steps=crash(rng.choice(leaders)), purpose=purpose, duration=Duration.UNTIL_RECOVERED)]
         weak_sends = [send for send in self._running_sends if send.acks != -1 and send.offset is not None]
         if not weak_sends:
             steps = crash("all", f"topic={self._usage.written_topics[0]}")
-            return [Trial(steps=steps, purpose=purpose, duration=Duration.UNTIL_RECOVERED)]
+            return [Trial(name=name, steps=steps, purpose=purpose, duration=Duration.UNTIL_RECOVERED)]
 
         aims = []
         for sends in grouped(weak_sends, lambda send: send.client).values():
@@ -123,13 +125,20 @@ class BrokerPlan:
             aims.append(f"topic={busiest_topic} {client}")
         trials = []
         for options in list(dict.fromkeys(aims))[:MAX_CRASHES_PER_ROUND]:
-            trial = self._producer_trial(crash("all", options), purpose)
-            trials.append(attrs.evolve(trial, needs_loss=True, duration=Duration.UNTIL_RECOVERED, awaits_recovery=True))
+            trial = self._producer_trial(name, crash("all", options), purpose)
+            trials.append(attrs.evolve(trial, lands_if=Landing.LOSES_RECORD, duration=Duration.UNTIL_RECOVERED, awaits_recovery=True))
         return trials
 
-    def _producer_trial(self, steps: Sequence[Step], purpose: str) -> Trial:
+    def _producer_trial(self, name: str, steps: Sequence[Step], purpose: str) -> Trial:
         attempts = MAX_ATTEMPTS if self._produces_regularly else 1
-        return Trial(steps=steps, purpose=purpose, is_essential=self._produces_regularly, attempts=attempts, needs_producer=True)
+        return Trial(
+            name=name,
+            steps=steps,
+            purpose=purpose,
+            is_essential=self._produces_regularly,
+            attempts=attempts,
+            lands_if=Landing.HITS_PRODUCER,
+        )
 
     def _coordinator_crashes(self, rng: Random) -> list[Trial]:
         trials = []
@@ -138,7 +147,16 @@ class BrokerPlan:
             if is_used:
                 step = step_of(f"kill {name}-coordinator", rng, duration_s=BRIEF_S + self._failover_s)
                 purpose = f"the crash of the {name} coordinator"
-                trials.append(Trial(steps=[step], purpose=purpose, attempts=2, duration=Duration.UNTIL_RECOVERED, needs_commits=True))
+                trials.append(
+                    Trial(
+                        name=f"broker/kill-{name}-coordinator",
+                        steps=[step],
+                        purpose=purpose,
+                        attempts=2,
+                        duration=Duration.UNTIL_RECOVERED,
+                        needs_commits=True,
+                    )
+                )
         return trials
 
     def _sends_of_running_processes(self) -> list[Send]:

@@ -1,7 +1,7 @@
-"""The default faults of a run. Each waits until the application works, and is repeated if the brokers did not see it land.
+"""Plans the default trials of a run, and takes them through its agenda.
 
-The faults of instances come first, and the pause is the last of them, because a restart would revive a client that a fault has stopped.
-The faults of the brokers follow, and then a round of leadership faults.
+Unless the user asks for speed, the faults of instances come first, because a restart would revive a client that a fault has stopped. The
+faults of the brokers follow, and then a round of leadership faults.
 """
 
 from __future__ import annotations
@@ -9,24 +9,25 @@ from __future__ import annotations
 import itertools
 import math
 import time
-from collections.abc import Iterable
-from random import Random
+from collections.abc import Sequence
 
 import attrs
 
 from jepsen_like.application import thresholds
-from jepsen_like.application.checks.exposures import Exposure, was_hit_by_crash
+from jepsen_like.application.checks.recovery_state import Obstacle
+from jepsen_like.application.faults import estimates
+from jepsen_like.application.faults.agenda import Agenda
 from jepsen_like.application.faults.broker_plan import BALANCING_KEY, BrokerPlan
-from jepsen_like.application.faults.instance_plan import DOWN_S, InstancePlan, outage_s_of
+from jepsen_like.application.faults.early_commits import EarlyCommits
+from jepsen_like.application.faults.instance_plan import InstancePlan, outage_s_of
 from jepsen_like.application.faults.leadership_plan import LeadershipPlan, RoundOptions
-from jepsen_like.application.faults.recovery import FEW_INPUTS
-from jepsen_like.application.faults.trial_runner import TrialRunner
-from jepsen_like.application.faults.trials import Trial, step_of
-from jepsen_like.application.findings import counted, fault_during
+from jepsen_like.application.faults.trials import INSTANCE_GROUP, LEADERSHIP_GROUP, Trial, numbered
 from jepsen_like.application.live.flow import Flow
-from jepsen_like.application.live.watch import ApplicationEnded, Watch
+from jepsen_like.application.live.watch import Watch
 from jepsen_like.application.measurements import Measurements
+from jepsen_like.application.observations import Observations
 from jepsen_like.application.settings import Application
+from jepsen_like.application.verdict import Ending, Reason
 from jepsen_like.chaos.options import Options
 from raftkafka.cluster.faults.command import failover_s
 from raftkafka.cluster.faults.plans import plan_length_s
@@ -61,167 +62,157 @@ def expected_duration_s(application: Application, options: Options, measured: Me
     return brokers_s + kills_s + commits_s + outage_s_of(options.seed, application.outage_s)
 
 
+def delay_between_s(previous: Trial | None, trial: Trial) -> float:
+    """Returns how long a trial must wait until an outage explains no exit. Otherwise a crash that it causes would be only a warning."""
+    follows_outage = previous is not None and previous.allows_exits and not trial.allows_exits
+    return thresholds.EXIT_AFTER_OUTAGE_S if follows_outage else 0.0
+
+
 class DefaultFaults:
-    """Injects the default faults through the runner."""
+    """Create it after the measurement. It adds to `ending` what the default trials leave out."""
 
     def __init__(
-        self,
-        application: Application,
-        options: Options,
-        cluster: Nodes,
-        runner: TrialRunner,
-        *,
-        watch: Watch,
-        flow: Flow | None,
+        self, application: Application, options: Options, cluster: Nodes, agenda: Agenda, *, watch: Watch, flow: Flow | None, ending: Ending
     ) -> None:
         self._application = application
         self._options = options
-        self._failover_s = failover_s(cluster.layout)
+        self._agenda = agenda
         self._watch = watch
         self._flow = flow
-        self._runner = runner
-        self._racks = {settings_of(node).get(RACK_KEY, "") for node in cluster.layout.nodes}
-        self._round_purposes = ["any leadership fault"]
-        """The faults of the first round."""
-        self._skipping_reason = "the faults ended early"
-        self._has_tried_essentials = False
-        if BALANCING_KEY not in options.settings:
-            self._runner.untested.append(
-                f"Automatic leader balancing, because its elections would cure a stuck client. To keep it off with faults.plan, add "
-                f"--set {BALANCING_KEY}=false."
-            )
+        self._ending = ending
+        self._early_commits = EarlyCommits(watch, flow, seed=options.seed)
+        self._previous: Trial | None = None
+        """The latest trial that this cluster has run."""
+        self._round_options = RoundOptions(
+            may_crash=application.may_crash,
+            may_lose_data=application.may_lose_data,
+            may_change_ports=application.first_port is None,
+            has_time_limit=application.has_time_limit,
+            racks=frozenset(settings_of(node).get(RACK_KEY, "") for node in cluster.layout.nodes),
+            failover_s=failover_s(cluster.layout),
+        )
+        with watch.now() as seen:
+            outage_s = outage_s_of(options.seed, application.outage_s)
+            self._instance_plan = InstancePlan(seen, seed=options.seed, has_input=flow is not None, outage_s=outage_s)
 
     def run(self) -> None:
-        """Injects all faults, and tells the runner what they could not test. Raises `ApplicationEnded` and the runner's errors."""
-        try:
-            if self._application.may_crash:
-                self._test_instances()
-            self._test_brokers()
-            self._replay_exposing_fault()
-            self._note_unhit_exposures()
-        except ApplicationEnded:
-            if not self._has_tried_essentials:
-                self._runner.unmet.append(
-                    "The application ended before the run had injected its essential faults. Let it work until SIGTERM."
-                )
-            raise
-        finally:
-            skipped = [purpose for purpose in self._round_purposes if purpose not in self._runner.tried_purposes]
-            if skipped:
-                self._runner.untested.append(f"These faults of the brokers, because {self._skipping_reason}: {'; '.join(skipped)}.")
+        """Runs all trials. Raises the errors of `Agenda.run`."""
+        agenda = self._agenda
+        if self._application.has_time_limit:
+            agenda.leadership_left_s = self._options.time_s
+        trials = agenda.add(self._planned())
+        agenda.announce()
+        self._note_limits()
+        of_instances = [trial for trial in trials if trial.group == INSTANCE_GROUP]
+        kills = [trial for trial in of_instances if trial.is_essential]
+        for trial in trials:
+            self._run_trial(self._aimed_again(trial))
+            if kills and trial is kills[-1]:
+                self._follow_up(self._early_commits.kill(self._instance_plan))
+            if kills and trial is of_instances[-1]:
+                self._require_measured_commits()
+        if self._application.has_time_limit:
+            self._repeat_rounds()
+        if self._application.may_crash:
+            self._follow_up(self._early_commits.replay())
+        self._ending.omit(Reason.OPTIONAL, *self._early_commits.untested())
 
-    def _test_instances(self) -> None:
-        outage_s = outage_s_of(self._options.seed, self._application.outage_s)
+    def _planned(self) -> list[Trial]:
+        """Returns the trials in the order in which they run."""
+        application = self._application
+        of_instances = [*self._instance_plan.kills(), self._instance_plan.pause()] if application.may_crash else []
         with self._watch.now() as seen:
-            plan = InstancePlan(seen, seed=self._options.seed, has_input=self._flow is not None, outage_s=outage_s)
-        self._runner.untested += plan.untested()
-        self._try_on_instances(plan.kills())
-        if exposures := self._unhit_exposures():
-            # A single moment, such as that of one record which went to a retry topic, may never come again.
-            is_recurring = len({exposure.committed_s for exposure in exposures}) >= thresholds.RECURRING_EXPOSURES
-            self._try_on_instances([attrs.evolve(plan.kill_before_acknowledgement(), is_essential=is_recurring)])
-        self._try_on_instances([plan.pause()])
-        self._require_measured_commits()
+            trials = numbered([*of_instances, *self._broker_trials(seen)])
+            if application.fails_fast or application.selection.budget_s < math.inf:
+                return estimates.most_productive_first(trials, seen)
+            if application.selection.job_count > 1 and not application.has_time_limit:
+                return estimates.longest_first(trials, seen)
+        return trials
 
-    def _test_brokers(self) -> None:
-        """Injects the first faults however long they take, so that a slow machine does not weaken the test, and then others."""
-        self._runner.await_work("the faults of the brokers")
-        until_s = time.monotonic() + self._options.time_s
+    def _broker_trials(self, seen: Observations, round_number: int = 0) -> list[Trial]:
+        seed = self._options.seed + round_number
+        plan = BrokerPlan(seen, seed=seed, failover_s=self._round_options.failover_s)
+        trials = plan.repeated_trials(round_number) if round_number else plan.first_trials()
+        may_crash = self._round_options.may_crash and self._agenda.are_instances_reachable
+        return trials + LeadershipPlan(seen, attrs.evolve(self._round_options, may_crash=may_crash), seed=seed).trials()
+
+    def _aimed_again(self, trial: Trial) -> Trial:
+        """Returns a trial with its present aim. A restarted process may have new client ids, and a client may have been slow to start."""
+        if trial.group == INSTANCE_GROUP:
+            return trial
         with self._watch.now() as seen:
-            first_trials = BrokerPlan(seen, seed=self._options.seed, failover_s=self._failover_s).first_trials()
-        for trial in first_trials:
-            self._runner.run(trial)
-        self._has_tried_essentials = True
-        self._test_leadership(until_s if self._application.has_time_limit else math.inf)
+            return next((each for each in numbered(self._broker_trials(seen)) if each.name == trial.name), trial)
 
-    def _test_leadership(self, until_s: float) -> None:
-        """Injects one whole round, however long it takes. With `--time`, it injects rounds until that time is over instead."""
-        for round_number in itertools.count():
-            # Each round is planned late, so that it also reaches the clients that were slow to start.
-            with self._watch.now() as seen:
-                seed = self._options.seed + round_number
-                plan = LeadershipPlan(seen, self._round_options(), seed=seed)
-                trials = plan.trials()
-                if round_number:
-                    trials = BrokerPlan(seen, seed=seed, failover_s=self._failover_s).repeated_trials(round_number) + trials
-                else:
-                    self._round_purposes = [trial.purpose for trial in trials]
-                    self._runner.untested += plan.untested()
-            for trial in trials:
-                if (reason := self._reason_to_end_the_round(until_s)) is not None:
-                    self._skipping_reason = reason
-                    return
-                if trial.delay_s:
-                    self._watch.sleep(trial.delay_s, doing="waiting to see whether the outage makes the application exit")
-                self._runner.run(trial)
-            if not self._application.has_time_limit:
+    def _run_trial(self, trial: Trial) -> None:
+        """Runs a trial. Those outside the leadership round run however long they take, so that a slow machine does not weaken the test."""
+        agenda = self._agenda
+        if trial.group == LEADERSHIP_GROUP and (reason := self._reason_to_end_the_round()) is not None:
+            agenda.omit(trial, reason)
+            return
+        delay_s = delay_between_s(self._previous, trial)
+        if delay_s and trial.group == LEADERSHIP_GROUP and not self._application.has_time_limit and agenda.why_stopped is None:
+            self._watch.sleep(delay_s, doing="waiting to see whether the outage makes the application exit")
+        result = agenda.run(trial)
+        if result.began_s is None:
+            return
+        self._previous = trial
+        self._early_commits.look_after(trial, result.began_s)
+        if agenda.leadership_left_s is not None and trial.group != INSTANCE_GROUP:
+            agenda.leadership_left_s -= time.time() - result.began_s
+
+    def _repeat_rounds(self) -> None:
+        """Repeats the faults of the brokers until `--time` is over."""
+        agenda = self._agenda
+        for round_number in itertools.count(1):
+            if self._reason_to_end_the_round() or agenda.why_stopped or agenda.is_over_budget:
                 return
+            with self._watch.now() as seen:
+                trials = agenda.add(numbered(self._broker_trials(seen, round_number), after=agenda.trials))
+            if not trials:
+                return
+            for trial in trials:
+                if (reason := self._reason_to_end_the_round()) is None:
+                    self._run_trial(trial)
+                else:
+                    agenda.omit(trial, reason)
 
-    def _reason_to_end_the_round(self, until_s: float) -> str | None:
-        if time.monotonic() >= until_s:
+    def _reason_to_end_the_round(self) -> str | None:
+        left_s = self._agenda.leadership_left_s
+        if left_s is not None and left_s <= 0:
             return "--time was over"
         if self._flow is not None and self._flow.pacer.is_running_low:
-            return FEW_INPUTS
+            return Obstacle.FEW_INPUTS.value
         with self._watch.now() as seen:
             if seen.item_count > thresholds.MAX_OBSERVATIONS_BEFORE_A_FAULT:
                 return "the application sends too many requests for a longer run"
         return None
 
-    def _round_options(self) -> RoundOptions:
-        application = self._application
-        return RoundOptions(
-            may_crash=application.may_crash and self._runner.are_instances_reachable,
-            may_lose_data=application.may_lose_data,
-            may_change_ports=application.first_port is None,
-            has_time_limit=application.has_time_limit,
-            racks=frozenset(self._racks),
-            failover_s=self._failover_s,
-        )
+    def _follow_up(self, trials: Sequence[Trial]) -> None:
+        """Runs the trials for which only this cluster may have seen a reason."""
+        for trial in self._agenda.add(trials, is_for_any_shard=True):
+            self._run_trial(trial)
 
-    def _try_on_instances(self, trials: Iterable[Trial]) -> None:
-        for trial in trials:
-            if self._runner.are_instances_reachable:
-                self._runner.run(trial)
-
-    # --- what the faults have not covered
-
-    def _unhit_exposures(self) -> list[Exposure]:
-        """Returns the moments at which an input was committed before its output, unless a crash has already hit one such moment."""
-        if self._flow is None:
-            return []
-        with self._watch.now() as seen:
-            exposures = self._flow.exposures(seen, since_s=seen.measured.steady_s)
-            return [] if any(was_hit_by_crash(seen, exposure) for exposure in exposures) else exposures
-
-    def _replay_exposing_fault(self) -> None:
-        """Repeats a fault of the brokers in which an input was committed before its output, together with a kill at that moment."""
-        if not self._application.may_crash:
-            return
-        for exposure in self._unhit_exposures():
-            fault = fault_during(list(self._runner.trials_by_fault), exposure.committed_s, exposure.committed_s)
-            if fault is None or fault.instance is not None:
-                continue
-            exposing = self._runner.trials_by_fault[fault]
-            kill = step_of(f"kill-instance i{exposure.instance} at=unacknowledged", Random(self._options.seed), duration_s=DOWN_S)
-            self._try_on_instances([Trial(steps=[kill, *exposing.steps], purpose=f"a crash during {exposing.purpose}", attempts=1)])
-            return
-
-    def _note_unhit_exposures(self) -> None:
-        if exposures := self._unhit_exposures():
-            with self._watch.now() as seen:
-                first = seen.when(exposures[0].committed_s)
-            self._runner.untested.append(
-                f"A crash between a commit and the acknowledgement of its output. That window was open for "
-                f"{counted(len(exposures), 'input')}, first at {first}. A crash in it loses the input unless the application has stored it."
+    def _note_limits(self) -> None:
+        """Notes what no trial of this run covers."""
+        if BALANCING_KEY not in self._options.settings:
+            self._ending.omit(
+                Reason.OPTIONAL,
+                f"Automatic leader balancing, because its elections would cure a stuck client. To keep it off with faults.plan, add "
+                f"--set {BALANCING_KEY}=false.",
             )
+        if self._application.may_crash:
+            self._ending.omit(Reason.OPTIONAL, *self._instance_plan.untested())
+        with self._watch.now() as seen:
+            self._ending.omit(Reason.OPTIONAL, *LeadershipPlan(seen, self._round_options, seed=self._options.seed).untested())
 
     def _require_measured_commits(self) -> None:
         """Notes if a group commits, but so rarely that no kill could be aimed at a commit."""
         with self._watch.now() as seen:
             has_commits = any(commit.is_accepted and commit.is_member for commit in seen.commits)
-            was_aimed = any(fault.aim and not fault.missed and "commit" in fault.aim for fault in seen.faults)
-        if has_commits and self._watch.course.measured.commit_interval_s is None and not was_aimed:
-            self._runner.unmet.append(
+        is_aimed = any(trial.steps[0].fault.requests.at in ("commit", "unacknowledged") for trial in self._agenda.trials)
+        if has_commits and self._watch.course.measured.commit_interval_s is None and not is_aimed:
+            self._ending.omit(
+                Reason.UNMET,
                 "The run could not aim a crash at a commit, because the application did not commit regularly while it was measured. "
-                "Raise --catch-up above twice its commit interval, or shorten that interval."
+                "Raise --catch-up above twice its commit interval, or shorten that interval.",
             )

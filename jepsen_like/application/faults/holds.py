@@ -4,37 +4,36 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Collection, Sequence
 
 from jepsen_like.application import activity, thresholds
 from jepsen_like.application.checks.recoveries import Recovery
-from jepsen_like.application.faults.recovery import NotMeasured, RecoveryWait, current_leaderships
+from jepsen_like.application.checks.recovery_state import Obstacle, Unmeasured
+from jepsen_like.application.faults.recovery import current_leaderships
 from jepsen_like.application.faults.schedule import FaultSchedule, HeldFault
 from jepsen_like.application.live.watch import Watch
 from jepsen_like.application.observations import Observations, grouped
 from raftkafka.cluster.faults.plans import Step
 from raftkafka.cluster.nodes import Nodes
 
-
-class NoSpareBroker(NotMeasured):
-    """No run can keep a broker away from this cluster."""
+Measure = Callable[[float, Collection[int]], Recovery | Unmeasured]
+"""Waits for the application. It takes the time at which the fault began, and the nodes that stay away."""
 
 
 class Holds:
     """Each method returns when its fault is over."""
 
-    def __init__(self, cluster: Nodes, *, schedule: FaultSchedule, watch: Watch, recovery: RecoveryWait) -> None:
+    def __init__(self, cluster: Nodes, *, schedule: FaultSchedule, watch: Watch) -> None:
         self._cluster = cluster
         self._schedule = schedule
         self._watch = watch
-        self._recovery = recovery
 
-    def keep_broker_away(self, step: Step, *, needs_commits: bool) -> Recovery:
-        """Keeps a broker down or paused until the application works without it. Raises `NotMeasured`."""
+    def keep_broker_away(self, step: Step, measure: Measure) -> Recovery | Unmeasured:
+        """Keeps a broker down or paused until the application works without it."""
         schedule = self._schedule
         if not self._can_spare_a_broker():
             schedule.follow([step])
-            raise NoSpareBroker("a topic has fewer than three replicas, or needs all of them for a write")
+            return Unmeasured(Obstacle.NO_SPARE_BROKER)
 
         def has_failed_over(seen: Observations) -> bool:
             absent_nodes = schedule.absent_nodes
@@ -48,26 +47,17 @@ class Holds:
                 doing=schedule.describe_active,
             )
             if not schedule.absent_nodes:
-                reason = "the fault did not stop a broker"
-            elif not self._watch.wait_for(has_failed_over, timeout_s=thresholds.FAILOVER_TIMEOUT_S, doing="waiting for new leaders"):
-                reason = "some partitions got no new leader"
-            else:
-                try:
-                    return self._recovery.measure(fault_s=held.began_s, absent_nodes=schedule.absent_nodes, needs_commits=needs_commits)
-                except NotMeasured as error:
-                    reason = str(error)
-        raise NotMeasured(reason)  # The block must end normally, or the fault would stay.
+                return Unmeasured(Obstacle.NO_EFFECT)
+            if not self._watch.wait_for(has_failed_over, timeout_s=thresholds.FAILOVER_TIMEOUT_S, doing="waiting for new leaders"):
+                return Unmeasured(Obstacle.NO_FAILOVER)
+            return measure(held.began_s, schedule.absent_nodes)
 
-    def keep_until_adapted(self, step: Step) -> Recovery | None:
-        """Keeps a fault in effect until the application has resumed its work. Returns None if it was skipped. Raises `NotMeasured`."""
+    def keep_until_adapted(self, step: Step, measure: Measure) -> Recovery | Unmeasured:
+        """Keeps a fault in effect until the application has resumed its work."""
         with self._schedule.holding(step) as held:
             if not self._await_effect(held):
-                return None
-            try:
-                return self._recovery.measure(fault_s=held.began_s)
-            except NotMeasured as error:
-                reason = str(error)
-        raise NotMeasured(reason)
+                return Unmeasured(Obstacle.NO_EFFECT)
+            return measure(held.began_s, ())
 
     def keep_in_effect(self, step: Step, *, meanwhile: Sequence[Step]) -> None:
         """Keeps a fault in effect for the step's duration, and until the faults of `meanwhile` are over."""

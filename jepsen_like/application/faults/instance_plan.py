@@ -7,6 +7,7 @@ from random import Random
 
 from jepsen_like.application.faults.trials import MAX_ATTEMPTS, Trial, step_of, usage_of
 from jepsen_like.application.observations import Observations
+from jepsen_like.application.thresholds import RARE_COMMITS_S
 from raftkafka.faults.kinds import MOMENTS
 
 DOWN_S = 0.3
@@ -17,8 +18,6 @@ OUTAGES_S = (15.0, 35.0, 65.0, 130.0)
 """The outage for the seeds 1, 2, 3 and 4, and so on. Each outlasts a common timeout: 10 s, 30 s, 60 s, and the Java producer's 120 s."""
 FURTHER_OUTAGES_S = (15.0, 2.0)
 """The outages of further topics in the same run. Each also lasts until the application has had the chance to commit."""
-SLOW_S = 10.0
-"""If an application commits less often than this, only the faults that concern its commits wait for one."""
 REPEATED_KILLS = 3
 """The number of kills at a moment at which one kill can miss a bug. A slow application gets as many as a quick one."""
 
@@ -38,7 +37,7 @@ class InstancePlan:
         self._has_input = has_input
         self._outage_s = outage_s
         self._commit_interval_s = seen.measured.commit_interval_s or 0.0
-        self._commits_slowly = self._commit_interval_s > SLOW_S
+        self._commits_slowly = self._commit_interval_s > RARE_COMMITS_S
         self.outages = self._choose_outages()
         """The length of the outage of each topic."""
 
@@ -58,7 +57,7 @@ class InstancePlan:
             step = step_of("pause-instance at=fetch", self._rng, duration_s=DOWN_S)
         else:
             step = step_of("pause-instance", self._rng, duration_s=LONE_PAUSE_S)
-        return Trial(steps=[step], purpose="the pause of an instance", attempts=1)
+        return Trial(name="instance/pause", steps=[step], purpose="the pause of an instance", attempts=1)
 
     def untested(self) -> list[str]:
         """Returns what these faults leave out."""
@@ -87,11 +86,11 @@ class InstancePlan:
     def _random_kills(self) -> list[Trial]:
         """Returns kills at random times. They are all that can hit the handler of an input that does not come from a topic."""
         count = 1 if self._usage.consumes or not self._has_input else 4
-        latest_s = min(SLOW_S, max(1.0, self._commit_interval_s))
+        latest_s = min(RARE_COMMITS_S, max(1.0, self._commit_interval_s))
         trials = []
         for _ in range(count):
             step = step_of("kill-instance", self._rng, at_s=self._rng.uniform(0, latest_s), duration_s=DOWN_S)
-            trials.append(Trial(steps=[step], purpose="a crash at a random time", is_essential=True))
+            trials.append(Trial(name="instance/kill-at-random", steps=[step], purpose="a crash at a random time", is_essential=True))
         return trials
 
     def _outage_kills(self) -> list[Trial]:
@@ -101,7 +100,15 @@ class InstancePlan:
             # The application may write another topic, such as one for dead letters, too rarely for an outage to hit it.
             is_busiest = topic == self._usage.written_topics[0]
             attempts = MAX_ATTEMPTS if is_busiest else 1
-            trials.append(Trial(steps=[step], purpose=f"a crash in an outage of {topic}", is_essential=is_busiest, attempts=attempts))
+            trials.append(
+                Trial(
+                    name=f"instance/outage/{topic}",
+                    steps=[step],
+                    purpose=f"a crash in an outage of {topic}",
+                    is_essential=is_busiest,
+                    attempts=attempts,
+                )
+            )
         return trials
 
     def _choose_outages(self) -> dict[str, float]:
@@ -119,8 +126,8 @@ class InstancePlan:
     def _restart(self) -> Trial:
         """Returns a graceful restart. In a group it begins a rebalance, unless the member is static, so a miss is not repeated."""
         text = "kill-instance at=rebalance" if self._usage.is_group_member else "restart-instance"
-        return Trial(steps=[step_of(text, self._rng, duration_s=DOWN_S)], purpose="a graceful restart", attempts=1)
+        return Trial(name="instance/restart", steps=[step_of(text, self._rng, duration_s=DOWN_S)], purpose="a graceful restart", attempts=1)
 
     def _kill_at(self, moment: str) -> Trial:
         step = step_of(f"kill-instance at={moment}", self._rng, duration_s=DOWN_S)
-        return Trial(steps=[step], purpose=f"a crash {MOMENTS[moment]}", is_essential=True)
+        return Trial(name=f"instance/kill-at-{moment}", steps=[step], purpose=f"a crash {MOMENTS[moment]}", is_essential=True)

@@ -6,7 +6,6 @@ is stuck.
 
 from __future__ import annotations
 
-import itertools
 from random import Random
 
 import attrs
@@ -14,10 +13,10 @@ import attrs
 from jepsen_like.application.activity import since
 from jepsen_like.application.faults.broker_plan import BRIEF_S, SESSION_TIMEOUT_MS, leader_of, used_partitions
 from jepsen_like.application.faults.followers import consumer_racks
-from jepsen_like.application.faults.instance_plan import DOWN_S, SLOW_S
+from jepsen_like.application.faults.instance_plan import DOWN_S
 from jepsen_like.application.faults.trials import Duration, Trial, rotated, step_of, usage_of
 from jepsen_like.application.observations import Observations, Partition
-from jepsen_like.application.thresholds import EXIT_AFTER_OUTAGE_S
+from jepsen_like.application.thresholds import RARE_COMMITS_S
 from raftkafka.protocol.api_keys import ApiKey
 
 FLAPPING_S = 5.0
@@ -53,9 +52,11 @@ class LeadershipPlan:
         self._rng = Random(f"leadership faults {seed}")
         self._seed = seed
         self._is_odd_seed = seed % 2 == 1
-        recent_api_keys = {request.api_key for request in since(seen.requests, seen.requests[-1].at_s - SLOW_S)} if seen.requests else set()
+        recent_api_keys = (
+            {request.api_key for request in since(seen.requests, seen.requests[-1].at_s - RARE_COMMITS_S)} if seen.requests else set()
+        )
         commit_interval_s = seen.measured.commit_interval_s
-        self._commits_often = commit_interval_s is not None and commit_interval_s <= SLOW_S
+        self._commits_often = commit_interval_s is not None and commit_interval_s <= RARE_COMMITS_S
         self._ends_transactions_often = ApiKey.END_TXN in recent_api_keys
         self._commits_in_transactions = any(commit.is_transactional and commit.is_member for commit in seen.commits)
         self._consumer_racks = consumer_racks(seen)
@@ -81,7 +82,7 @@ class LeadershipPlan:
         topic_faults = [*self._outages(), *self._truncation(), *self._incomplete_metadata()]
         if self._options.has_time_limit:
             return [*elections, *broker_faults, *topic_faults]
-        return _with_delays_after_outages(rotated([elections, broker_faults, topic_faults], seed=self._seed))
+        return rotated([elections, broker_faults, topic_faults], seed=self._seed)
 
     def untested(self) -> list[str]:
         """Returns what a round with this seed leaves out."""
@@ -106,7 +107,9 @@ class LeadershipPlan:
 
     def _flapping(self) -> Trial:
         step = step_of("flap-leader all 300 ms", self._rng, duration_s=FLAPPING_S)
-        return Trial(steps=[step], purpose="quick successive leader elections", attempts=1, awaits_recovery=True)
+        return Trial(
+            name="leadership/flap-leaders", steps=[step], purpose="quick successive leader elections", attempts=1, awaits_recovery=True
+        )
 
     def _overtaken_validation(self) -> list[Trial]:
         """Returns two elections during which a consumer cannot validate its position, so that the second overtakes the validation.
@@ -123,7 +126,16 @@ class LeadershipPlan:
             abort = "inject-error all api=TxnOffsetCommit error=ILLEGAL_GENERATION times=1"
             meanwhile.append(step_of(abort, self._rng, duration_s=REASSIGNED_S))
         purpose = "an election during the validation of a position"
-        return [Trial(steps=[rejection], purpose=purpose, attempts=1, duration=Duration.FROM_EFFECT, meanwhile=meanwhile)]
+        return [
+            Trial(
+                name="leadership/election-in-validation",
+                steps=[rejection],
+                purpose=purpose,
+                attempts=1,
+                duration=Duration.FROM_EFFECT,
+                meanwhile=meanwhile,
+            )
+        ]
 
     def _coordinator_moves(self) -> list[Trial]:
         """Returns quick moves of the coordinators amid connection resets. A client's races show only if it must reconnect many times."""
@@ -135,7 +147,15 @@ class LeadershipPlan:
         for number in range(1, RESET_COUNT + 1):
             at_s = number * FLAPPING_S / (RESET_COUNT + 1)
             steps.append(step_of("drop-client-connections all", self._rng, at_s=at_s, duration_s=0.1))
-        return [Trial(steps=steps, purpose="quick successive moves of a coordinator", attempts=1, awaits_recovery=True)]
+        return [
+            Trial(
+                name="leadership/flap-coordinators",
+                steps=steps,
+                purpose="quick successive moves of a coordinator",
+                attempts=1,
+                awaits_recovery=True,
+            )
+        ]
 
     def _follower_faults(self) -> list[Trial]:
         """Returns the faults of a follower from which the application fetches. They follow the elections, which spread the leaders."""
@@ -144,57 +164,87 @@ class LeadershipPlan:
         restart = step_of("stop follower", self._rng, duration_s=BRIEF_S)
         reassignment = step_of("reassign-follower follower", self._rng, duration_s=REASSIGNED_S)
         trials = [
-            Trial(steps=[restart], purpose="the restart of a follower that serves a consumer", duration=Duration.UNTIL_RECOVERED),
-            Trial(steps=[reassignment], purpose="the reassignment of a follower that serves a consumer", duration=Duration.UNTIL_ADAPTED),
+            Trial(
+                name="leadership/restart-follower",
+                steps=[restart],
+                purpose="the restart of a follower that serves a consumer",
+                duration=Duration.UNTIL_RECOVERED,
+            ),
+            Trial(
+                name="leadership/reassign-follower",
+                steps=[reassignment],
+                purpose="the reassignment of a follower that serves a consumer",
+                duration=Duration.UNTIL_ADAPTED,
+            ),
         ]
         return [attrs.evolve(trial, attempts=1, aims_at_serving_follower=True) for trial in trials]
 
     def _rolling_restart(self) -> Trial:
         step = step_of("rolling-restart all", self._rng, duration_s=BRIEF_S)
-        return Trial(steps=[step], purpose="a graceful shutdown and restart of each broker", attempts=1, awaits_recovery=True)
+        return Trial(
+            name="leadership/rolling-restart",
+            steps=[step],
+            purpose="a graceful shutdown and restart of each broker",
+            attempts=1,
+            awaits_recovery=True,
+        )
 
     def _reassignment(self) -> Trial:
         steps = []
         for partition in self._one_of_each(self._read, self._written):
             steps.append(step_of(f"reassign {leader_of(partition)}", self._rng, duration_s=REASSIGNED_S))
         steps = steps or [step_of("reassign leader", self._rng, duration_s=REASSIGNED_S)]
-        return Trial(steps=steps, purpose="a reassignment", attempts=1, awaits_recovery=True)
+        return Trial(name="leadership/reassign", steps=steps, purpose="a reassignment", attempts=1, awaits_recovery=True)
 
     def _crashes(self) -> list[Trial]:
         """Returns crashes after which the brokers still name the dead one for a while. In the earlier crashes, they did not."""
         usage = self._usage
-        targets = {"a leader": self._any_leader(self._read)}
+        targets = {"leader": self._any_leader(self._read)}
         # A commit is in flight for only a millisecond, so the crash waits for one, unless they are rare.
         if usage.is_group_member or usage.has_plain_commits:
             commit_api = "OffsetCommit" if usage.has_plain_commits else "TxnOffsetCommit"
-            targets["the group coordinator"] = f"all api={commit_api}" if self._commits_often else "group-coordinator"
+            targets["group-coordinator"] = f"all api={commit_api}" if self._commits_often else "group-coordinator"
         if usage.has_transactions:
-            targets["the transaction coordinator"] = "all api=EndTxn" if self._ends_transactions_often else "transaction-coordinator"
+            targets["transaction-coordinator"] = "all api=EndTxn" if self._ends_transactions_often else "transaction-coordinator"
         trials = []
         for role, target in targets.items():
             step = step_of(f"kill-undetected {target}", self._rng, duration_s=self._detection_s())
-            purpose = f"a crash of {role} that is detected late"
-            needs_commits = role == "the group coordinator"
-            trials.append(Trial(steps=[step], purpose=purpose, attempts=1, duration=Duration.UNTIL_RECOVERED, needs_commits=needs_commits))
+            name = f"leadership/kill-{role}-undetected"
+            purpose = f"a crash of a {role.replace('-', ' ')} that is detected late"
+            needs_commits = role == "group-coordinator"
+            trials.append(
+                Trial(name=name, steps=[step], purpose=purpose, attempts=1, duration=Duration.UNTIL_RECOVERED, needs_commits=needs_commits)
+            )
         return trials
 
     def _silence(self) -> Trial:
         pauses_coordinator = self._usage.is_group_member and not self._is_odd_seed
         target = "group-coordinator" if pauses_coordinator else self._any_leader(self._used)
         step = step_of(f"pause {target}", self._rng, duration_s=self._detection_s())
+        name = "leadership/pause-broker"
         purpose = "a paused broker that stays silent"
-        return Trial(steps=[step], purpose=purpose, attempts=1, duration=Duration.UNTIL_RECOVERED, needs_commits=pauses_coordinator)
+        return Trial(
+            name=name, steps=[step], purpose=purpose, attempts=1, duration=Duration.UNTIL_RECOVERED, needs_commits=pauses_coordinator
+        )
 
     def _isolation(self) -> Trial:
         step = step_of(f"isolate {self._any_leader(self._used)}", self._rng, duration_s=self._detection_s())
-        return Trial(steps=[step], purpose="a broker that is isolated from the other nodes", attempts=1, awaits_recovery=True)
+        return Trial(
+            name="leadership/isolate-leader",
+            steps=[step],
+            purpose="a broker that is isolated from the other nodes",
+            attempts=1,
+            awaits_recovery=True,
+        )
 
     def _stale_metadata(self) -> list[Trial]:
         if not self._used:
             return []
         partition = self._rng.choice(self._read or self._used)
         step = step_of(f"stale-metadata follower:{partition.topic}:{partition.number}", self._rng, duration_s=METADATA_S)
-        return [Trial(steps=[step], purpose="outdated metadata", attempts=1, duration=Duration.FROM_EFFECT)]
+        return [
+            Trial(name="leadership/stale-metadata", steps=[step], purpose="outdated metadata", attempts=1, duration=Duration.FROM_EFFECT)
+        ]
 
     def _incomplete_metadata(self) -> list[Trial]:
         """Returns the loss of one topic from the metadata. If a producer lost its topic too, its exit would hide a stuck consumer."""
@@ -203,20 +253,44 @@ class LeadershipPlan:
             return []
         topic = self._rng.choice(first or second).topic
         step = step_of(f"incomplete-metadata any topic={topic}", self._rng, duration_s=METADATA_S)
-        return [Trial(steps=[step], purpose="incomplete metadata", attempts=1, duration=Duration.FROM_EFFECT)]
+        return [
+            Trial(
+                name="leadership/incomplete-metadata",
+                steps=[step],
+                purpose="incomplete metadata",
+                attempts=1,
+                duration=Duration.FROM_EFFECT,
+            )
+        ]
 
     def _new_address(self) -> list[Trial]:
         if not self._options.may_change_ports:
             return []
         step = step_of(f"change-port {self._any_leader(self._read)}", self._rng, duration_s=BRIEF_S)
-        return [Trial(steps=[step], purpose="a broker's move to another port", attempts=1, duration=Duration.UNTIL_ADAPTED)]
+        return [
+            Trial(
+                name="leadership/change-port",
+                steps=[step],
+                purpose="a broker's move to another port",
+                attempts=1,
+                duration=Duration.UNTIL_ADAPTED,
+            )
+        ]
 
     def _truncation(self) -> list[Trial]:
         """Returns the fault that loses records. An application may exit if it notices that its position has been truncated."""
         if not self._options.may_lose_data or not self._read:
             return []
         step = step_of(f"truncate-and-regrow {self._any_leader(self._read)}", self._rng, duration_s=REGROWTH_LIMIT_S)
-        return [Trial(steps=[step], purpose="a log that is truncated and grows again", attempts=1, awaits_recovery=True)]
+        return [
+            Trial(
+                name="leadership/truncate-and-regrow",
+                steps=[step],
+                purpose="a log that is truncated and grows again",
+                attempts=1,
+                awaits_recovery=True,
+            )
+        ]
 
     def _outages(self) -> list[Trial]:
         """Returns a partition and then a topic without a leader. An instance restarts in the latter, which also causes a rebalance."""
@@ -229,8 +303,21 @@ class LeadershipPlan:
         whole_topic = step_of(f"offline-topic leader:{topic}", self._rng, duration_s=OFFLINE_S)
         restart = [step_of("kill-instance", self._rng, duration_s=DOWN_S)] if self._options.may_crash else []
         return [
-            Trial(steps=[one_partition], purpose="a partition without a leader", attempts=1, duration=Duration.FROM_EFFECT),
-            Trial(steps=[whole_topic], purpose="a topic without leaders", attempts=1, duration=Duration.FROM_EFFECT, meanwhile=restart),
+            Trial(
+                name="leadership/offline-partition",
+                steps=[one_partition],
+                purpose="a partition without a leader",
+                attempts=1,
+                duration=Duration.FROM_EFFECT,
+            ),
+            Trial(
+                name="leadership/offline-topic",
+                steps=[whole_topic],
+                purpose="a topic without leaders",
+                attempts=1,
+                duration=Duration.FROM_EFFECT,
+                meanwhile=restart,
+            ),
         ]
 
     def _in_order_of_the_seed(self) -> tuple[list[Partition], list[Partition]]:
@@ -246,12 +333,3 @@ class LeadershipPlan:
 
     def _one_of_each(self, *choices: list[Partition]) -> list[Partition]:
         return list(dict.fromkeys(self._rng.choice(partitions) for partitions in choices if partitions))
-
-
-def _with_delays_after_outages(trials: list[Trial]) -> list[Trial]:
-    """Delays a fault that follows an outage until the outage explains no exit. Otherwise a crash that it causes would be only a warning."""
-    delayed = trials[:1]
-    for previous, trial in itertools.pairwise(trials):
-        follows_outage = previous.allows_exits and not trial.allows_exits
-        delayed.append(attrs.evolve(trial, delay_s=EXIT_AFTER_OUTAGE_S) if follows_outage else trial)
-    return delayed

@@ -6,6 +6,7 @@ import contextlib
 import math
 import threading
 import time
+from bisect import bisect_right
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol
@@ -143,7 +144,8 @@ class FaultSchedule:
 
     def spans(self) -> list[FaultSpan]:
         """Returns the faults so far, including the active ones."""
-        return sorted(map(_span_of, list(self._nemesis.records)), key=lambda fault: fault.at_s)
+        spans = [_span_of(record, self._trial_at(record.began_s)) for record in list(self._nemesis.records)]
+        return sorted(spans, key=lambda fault: fault.at_s)
 
     def follow(self, plan: Sequence[Step], *, time_s: float = 0.0, completes: bool = True, between: Interruption | None = None) -> None:
         """Follows a plan whose times count from now for `time_s`, and to its end if it `completes`.
@@ -218,6 +220,14 @@ class FaultSchedule:
         write_atomically(directory / "faults.txt", "".join(f"{printable(text)}\n" for text in self._nemesis.log))
         save_plan(directory, self._nemesis.records, start_s=self._began_s)
 
+    def _trial_at(self, at_s: float) -> str:
+        """Returns the name of the trial that was in progress at a time, or an empty string."""
+        begun_count = bisect_right(self.attempts, at_s, key=lambda attempt: attempt[0])
+        if not begun_count:
+            return ""
+        _, trial = self.attempts[begun_count - 1]
+        return trial.name
+
     def _start(self, plan: Sequence[Step], clock: _PlanClock) -> BackgroundThread:
         thread = BackgroundThread(self._nemesis.execute, args=(plan, clock.elapsed_s), name="nemesis")
         thread.start()
@@ -237,10 +247,11 @@ class FaultSchedule:
         self._watch.course.skipped_faults = self._nemesis.skipped
 
 
-def _span_of(record: FaultRecord) -> FaultSpan:
+def _span_of(record: FaultRecord, trial_name: str) -> FaultSpan:
     """Returns a fault as the checks see it. One whose recovery was not observed lasts until now."""
     moment = record.resolved[0].requests.at if record.resolved else None
     return FaultSpan(
+        trial=trial_name,
         kind=record.kind,
         text=record.text,
         at_s=record.began_s,

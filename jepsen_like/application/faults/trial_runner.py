@@ -1,119 +1,122 @@
-"""Injects one trial at a time: it waits until the application works, injects the faults, and repeats them if they have not landed."""
+"""Injects one trial at a time: it injects the faults, waits until the application works, and repeats them if they have not landed."""
 
 from __future__ import annotations
 
 import contextlib
+import functools
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Sequence
+from random import Random
 
 import attrs
 
-from jepsen_like.application import activity
+from jepsen_like.application import activity, kinds, thresholds
 from jepsen_like.application.checks.effects import Effects, has_outlived
 from jepsen_like.application.checks.recoveries import Recovery
+from jepsen_like.application.checks.recovery_state import Obstacle, Unmeasured, Wait
 from jepsen_like.application.faults.followers import serving_follower
-from jepsen_like.application.faults.holds import Holds, NoSpareBroker
-from jepsen_like.application.faults.recovery import NotMeasured, RecoveryWait
-from jepsen_like.application.faults.schedule import FaultSchedule, Interruption
-from jepsen_like.application.faults.trials import Duration, Trial, must_come_at_its_moment
+from jepsen_like.application.faults.holds import Holds
+from jepsen_like.application.faults.instance_plan import DOWN_S
+from jepsen_like.application.faults.recovery import RecoveryWait
+from jepsen_like.application.faults.schedule import FaultSchedule
+from jepsen_like.application.faults.trials import Duration, Landing, Trial, must_come_at_its_moment, step_of
 from jepsen_like.application.findings import counted
-from jepsen_like.application.live.flow import Flow
 from jepsen_like.application.live.watch import Watch
 from jepsen_like.application.logs import Logs
-from jepsen_like.application.observations import End, FaultSpan, Observations, Process, Send
+from jepsen_like.application.observations import FaultSpan, Observations, Send
 from jepsen_like.application.processes.instances import Instances
-from jepsen_like.application.verdict import Ending, Reason
+from jepsen_like.application.settings import Application
+from jepsen_like.application.trial_results import TrialOutcome, TrialResult
+from jepsen_like.application.verdict import Criteria, Ending, Reason
 from raftkafka.cluster.faults.plans import Step
 from raftkafka.cluster.nodes import Nodes
 
-QUIET_S = 0.6
-"""The time after a fault before the search judges it. Clients need that long to react, and the brokers to record the reaction."""
 FOLLOWER_FETCH_TIMEOUT_S = 15.0
-
-
-class NotWorking(Exception):
-    """The application has not resumed its work, so further faults would test nothing."""
+OUT_OF_REACH = "the run cannot kill or pause the instances"
 
 
 class TrialRunner:
-    """Collects the recoveries, and what the trials could not test."""
+    """Adds the recoveries to `ending`, and whatever keeps the run from passing."""
 
     def __init__(
         self,
         cluster: Nodes,
         instances: Instances,
         *,
+        application: Application,
+        criteria: Criteria,
         schedule: FaultSchedule,
         watch: Watch,
-        flow: Flow | None,
-        fail_fast: Interruption | None,
+        recovery: RecoveryWait,
+        ending: Ending,
     ) -> None:
-        self.unmet: list[str] = []
-        self.untested: list[str] = []
+        self.why_not_working: str | None = None
+        """Why further trials would test nothing, as a clause."""
         self.are_instances_reachable = True
-        self.tried_purposes: set[str] = set()
-        self.trials_by_fault: dict[FaultSpan, Trial] = {}
-        """The trials whose steps can be repeated as they are, by the faults that they have caused."""
         self._instances = instances
+        self._application = application
+        self._criteria = criteria
         self._schedule = schedule
         self._watch = watch
-        self._flow = flow
-        self._fail_fast = fail_fast
-        self._recovery = RecoveryWait(watch, flow)
-        self.recoveries = self._recovery.recoveries
-        self._holds = Holds(cluster, schedule=schedule, watch=watch, recovery=self._recovery)
-        self._has_recovered = False
-        """Whether the run has waited for the application to resume all its work since the last fault."""
-        self._last_fault_end_s = watch.course.measured.steady_s
-        self._given_up: set[Process] = set()
-        """The processes that have not come back to work, and for which no further fault waits."""
+        self._recovery = recovery
+        self._ending = ending
+        self._holds = Holds(cluster, schedule=schedule, watch=watch)
 
-    @contextlib.contextmanager
-    def reporting_to(self, ending: Ending) -> Iterator[None]:
-        """Ends the block if the application has stopped working. However it ends, the results of its trials are added to `ending`."""
-        try:
-            yield
-        except NotWorking as error:
-            self._schedule.note(f"no further faults: {error}")
-            self.unmet.append(f"The remaining faults were not injected, because {error}.")
-        finally:
-            ending.omit(Reason.UNMET, *dict.fromkeys(self.unmet))
-            ending.omit(Reason.OPTIONAL, *dict.fromkeys(self.untested))
-            ending.recoveries += self.recoveries
-
-    def run(self, trial: Trial) -> None:
-        """Injects a trial until it lands, or until its attempts are used up. Raises `NotWorking` and `FailedFast`."""
+    def run(self, trial: Trial) -> TrialResult:
+        """Injects a trial until it lands, or until its attempts are used up. The application must be working. Raises `ApplicationEnded`."""
+        course = self._watch.course
+        earlier_skip_count = len(course.skipped_faults)
         for attempt in range(trial.attempts):
             if attempt:
                 self._schedule.note(f"{trial.purpose} has missed, and is repeated")
-            self.await_work(trial.purpose)
-            if trial.awaits_recovery and not self._has_recovered:
-                self._await_recovery(trial)
-            if self._fail_fast is not None:
-                self._fail_fast.run()
-            self.tried_purposes.add(trial.purpose)  # From here on, another text says why it was not tested.
             steps = [attrs.evolve(step, seed=step.seed + attempt) for step in trial.steps]
             if trial.aims_at_serving_follower:
-                steps = self._aimed_at_serving_follower(trial, steps)
+                steps = self._aimed_at_serving_follower(steps)
                 if not steps:
-                    return
-            with self._instances.allowed_to_fail() if trial.allows_exits else contextlib.nullcontext():
-                faults = self._inject(trial, steps)
-                if trial.awaits_recovery and faults:
-                    self._await_recovery(trial)
-                else:
-                    self._watch.sleep(QUIET_S, doing="active: no fault")
-            with self._watch.now() as live:
-                seen = attrs.evolve(live, end_s=time.time())
-                if any(fault.instance is not None and has_outlived(seen, fault) for fault in faults):
-                    self.are_instances_reachable = False  # The verdict explains this.
-                    return
-                if has_landed(seen, trial, faults):
-                    return
+                    return trial.result(TrialOutcome.NOT_TESTED, "no consumer fetched from a follower at that time")
+            if (result := self._attempt(attrs.evolve(trial, steps=steps))) is not None:
+                return result
+        reason = f"the fault missed {counted(trial.attempts, 'time')}"
+        if len(course.skipped_faults) > earlier_skip_count:
+            reason = f"the fault was skipped ({course.skipped_faults[-1].removesuffix('.')})"
         if trial.is_essential:
-            self.unmet.append(f"The run could not test {trial.purpose}, because the fault missed {counted(trial.attempts, 'time')}.")
+            self._ending.omit(Reason.UNMET, f"The run could not test {trial.purpose}, because {reason}.")
+        return trial.result(TrialOutcome.NOT_TESTED, reason)
 
-    def _aimed_at_serving_follower(self, trial: Trial, steps: Sequence[Step]) -> list[Step]:
+    def _attempt(self, trial: Trial) -> TrialResult | None:
+        """Injects a trial once, and waits for the application. Returns None if the trial has missed, and may be repeated."""
+        earlier_count = len(self._watch.course.faults)
+        with self._instances.allowed_to_fail() if trial.allows_exits else contextlib.nullcontext():
+            during = self._inject(trial)
+            faults = self._watch.course.faults[earlier_count:]
+            if not faults:
+                return None
+            if isinstance(during, Recovery) and not during.has_resumed:
+                return self._stalled(trial, self._with_time_after_return(during))
+            # Of overlapping faults, the recovery belongs to the fault of the brokers that ended last.
+            last_fault = max(faults, key=lambda fault: (fault.instance is None, fault.until_s))
+            after = self._measure(trial, last_fault.at_s, ())
+        if isinstance(after, Recovery) and not after.has_resumed:
+            return self._stalled(trial, after)
+        if isinstance(after, Unmeasured) and not after.has_worked:
+            self.why_not_working = after.obstacle.value
+            return self._unmeasured(trial, after.obstacle)
+
+        with self._watch.now() as live:
+            seen = attrs.evolve(live, end_s=time.time())
+            if any(fault.instance is not None and has_outlived(seen, fault) for fault in faults):
+                self.are_instances_reachable = False  # The verdict explains this.
+                return trial.result(TrialOutcome.NOT_TESTED, OUT_OF_REACH)
+            if not has_landed(seen, trial, faults):
+                return None
+        if isinstance(after, Unmeasured):
+            return self._unmeasured(trial, after.obstacle)
+        if isinstance(during, Unmeasured):
+            return self._unmeasured(trial, during.obstacle)
+        recovery_s = max(after.took_s, during.took_s if during else 0.0)
+        return attrs.evolve(trial.result(TrialOutcome.RECOVERED), recovery_s=recovery_s)
+
+    def _aimed_at_serving_follower(self, steps: Sequence[Step]) -> list[Step]:
         """Returns the steps with a follower from which the application fetches as their target, or none if there is no such follower."""
         since_s = time.time()
         node_id = None
@@ -124,104 +127,72 @@ class TrialRunner:
             return node_id is not None
 
         if not self._watch.wait_for(find_follower, timeout_s=FOLLOWER_FETCH_TIMEOUT_S, doing="waiting for a fetch from a follower"):
-            self.untested.append(f"{trial.purpose.capitalize()}, because no consumer fetched from a follower at that time.")
             return []
         return [attrs.evolve(step, fault=attrs.evolve(step.fault, target=f"n{node_id}")) for step in steps]
 
-    def _inject(self, trial: Trial, steps: Sequence[Step]) -> Sequence[FaultSpan]:
-        """Injects one attempt, and returns the faults that have begun. Raises `NotWorking`."""
-        earlier_count = len(self._watch.course.faults)
+    def _inject(self, trial: Trial) -> Recovery | Unmeasured | None:
+        """Injects the faults until they are over. If they last until the application works, it returns the result of that wait."""
         self._schedule.attempts.append((time.time(), trial))
-        recovery = None
         match trial.duration:
             case Duration.FIXED:
-                self._schedule.follow(steps)
+                self._schedule.follow(trial.steps)
             case Duration.FROM_EFFECT:
-                self._holds.keep_in_effect(steps[0], meanwhile=trial.meanwhile)
+                self._holds.keep_in_effect(trial.steps[0], meanwhile=trial.meanwhile)
             case Duration.UNTIL_RECOVERED:
-                try:
-                    recovery = self._holds.keep_broker_away(steps[0], needs_commits=trial.needs_commits)
-                except NotMeasured as error:
-                    self._note_unmeasured(trial, "whether the application works while a broker stays away", error)
+                return self._holds.keep_broker_away(trial.steps[0], functools.partial(self._measure, trial))
             case Duration.UNTIL_ADAPTED:
-                try:
-                    recovery = self._holds.keep_until_adapted(steps[0])
-                except NotMeasured as error:
-                    self._note_unmeasured(trial, f"whether the application works after {trial.purpose}", error)
-        faults = self._watch.course.faults[earlier_count:]
-        self._last_fault_end_s = time.time()
-        self._has_recovered = False
-        # The repetition with a kill uses the durations of the steps, which suit only these trials.
-        if trial.duration in (Duration.FIXED, Duration.UNTIL_RECOVERED) and not trial.allows_exits:
-            self.trials_by_fault.update(dict.fromkeys(faults, attrs.evolve(trial, steps=steps)))
-        if recovery is not None:
-            self._require_resumed(recovery)
-        return faults
+                return self._holds.keep_until_adapted(trial.steps[0], functools.partial(self._measure, trial))
+        return None
 
-    def _await_recovery(self, trial: Trial) -> None:
-        """Waits until the application has resumed all its work on the healthy cluster. Raises `NotWorking`."""
-        broker_faults = [fault for fault in self._watch.course.faults if fault.instance is None]
-        faults = broker_faults or self._watch.course.faults
-        self._has_recovered = True
-        if not faults:
-            return
-        # Of overlapping faults, the recovery belongs to the one that ended last.
-        try:
-            self._require_resumed(self._recovery.measure(fault_s=max(faults, key=lambda fault: fault.until_s).at_s))
-        except NotMeasured as error:
-            self._note_unmeasured(trial, "the recovery from some faults of the brokers", error)
+    def _measure(self, trial: Trial, fault_s: float, absent_nodes: Collection[int]) -> Recovery | Unmeasured:
+        """Waits for the application. The result is stored at once, because the application may exit when a broker returns."""
+        allows_outage = any(each.finding == kinds.OUTAGE.name and each.covers_trial(trial.name) for each in self._criteria.allowed)
+        wait = Wait(
+            fault_s=fault_s,
+            absent_nodes=tuple(sorted(absent_nodes)),
+            follows_failover=trial.awaits_recovery,
+            needs_commits=trial.needs_commits and bool(absent_nodes),
+            limit_s=None if allows_outage else self._criteria.max_outage_s,
+        )
+        state = self._recovery.measure(wait)
+        if isinstance(state, Recovery):
+            self._ending.recoveries.append(state)
+        return state
 
-    def _note_unmeasured(self, trial: Trial, what: str, error: NotMeasured) -> None:
-        """Notes a recovery that the run could not judge. The end of a fault may cure a stall, so a plan's trial cannot pass then."""
-        if trial.is_from_plan and not isinstance(error, NoSpareBroker):
-            self.unmet.append(f"The run could not test {what}, because {error}.")
-        else:
-            self.untested.append(f"{what[0].upper()}{what[1:]}, because {error}.")
+    def _with_time_after_return(self, stall: Recovery) -> Recovery:
+        """Waits briefly to see whether the end of the fault has cured the latest stall, and adds that to its record."""
+        state = self._recovery.measure(Wait(fault_s=stall.fault_s, needs_commits=True, limit_s=thresholds.SLOW_NOTICE_S))
+        if isinstance(state, Recovery) and state.has_resumed:
+            self._ending.recoveries[-1] = attrs.evolve(stall, after_return_s=state.took_s)
+        return self._ending.recoveries[-1]
 
-    def _require_resumed(self, recovery: Recovery) -> None:
-        """Raises `NotWorking` if a recovery has not happened."""
-        if not recovery.has_resumed:
-            raise NotWorking(f"the application did not {recovery.slowest_activity} for {recovery.took_s:.0f} s")
+    def _stalled(self, trial: Trial, stall: Recovery) -> TrialResult:
+        """Returns the result of a trial from which the application has not recovered, and notes if no further trial can follow."""
+        reason = f"the application did not {stall.slowest_activity} for {stall.took_s:.0f} s"
+        is_allowed = not stall.has_users_limit and bool(self._criteria.allowance(kinds.NO_RECOVERY, None, trial.name))
+        works_again = stall.after_return_s is not None
+        if not works_again and is_allowed and self._application.may_crash:
+            works_again = self._try_restart(trial)
+        if not works_again:
+            self.why_not_working = reason
+            if stall.has_users_limit:
+                self._ending.omit(Reason.CUT_SHORT, "The run stopped waiting for the application when --max-outage had passed.")
+        return trial.result(TrialOutcome.ALLOWED if is_allowed else TrialOutcome.FAILED, reason)
 
-    def await_work(self, purpose: str) -> None:
-        """Waits until the application has worked since the last fault. Raises `NotWorking`."""
-        measured = self._watch.course.measured
-        limit_s = activity.return_to_work_s(measured)
+    def _try_restart(self, trial: Trial) -> bool:
+        """Restarts every instance, so that an accepted stall does not end the run. Returns whether the application works again."""
+        self._schedule.note(f"--allow accepts this stall in {trial.name}, so the run restarts the application")
+        began_s = time.time()
+        steps = [step_of(f"kill-instance i{instance.number}", Random(0), duration_s=DOWN_S) for instance in self._instances.all]
+        self._inject(Trial(name=trial.name, steps=steps, purpose="a restart"))
+        state = self._recovery.measure(Wait(fault_s=began_s, follows_failover=False))
+        return isinstance(state, Recovery) and state.has_resumed
 
-        def is_working(seen: Observations) -> bool:
-            return has_worked_since(seen, self._last_fault_end_s) and not self._absent_processes(seen)
-
-        doing = f"waiting until the application works again, before {purpose}"
-        if self._watch.wait_unblocked(is_working, timeout_s=limit_s, doing=doing):
-            return
-        with self._watch.now() as seen:
-            if self._flow is not None and self._flow.pacer.has_run_out:
-                raise NotWorking("the input file had no more records. Give it more lines, or write {id} in place of their ids")
-            if not has_worked_since(seen, self._last_fault_end_s):
-                raise NotWorking(f"the application did no work for {limit_s:.0f} s after {seen.when(self._last_fault_end_s)}")
-            self._given_up.update(self._absent_processes(seen))
-
-    def _absent_processes(self, seen: Observations) -> list[Process]:
-        """Returns the latest process of each instance that is down, still starting, or not back at work after a pause."""
-        absent = []
-        for process in seen.latest_processes():
-            has_finished = process.end is End.EXITED and not process.exit_code and not process.pauses
-            if has_finished or process in self._given_up:
-                continue
-            since_s = process.pauses[-1][1] if process.pauses else process.at_s
-            if process.end is not None or not activity.is_at_work(seen, process, since_s=since_s, now_s=time.time()):
-                absent.append(process)
-        return absent
-
-
-def has_worked_since(seen: Observations, begin_s: float) -> bool:
-    """Whether the application has moved records since a time. One that produces all the time must have produced.
-
-    Fetches alone would prove too little, because a library may keep prefetching for an application that hangs.
-    """
-    if activity.produces_steadily(seen.measured):
-        return any(not send.has_failed for send in activity.since(seen.sends, begin_s))
-    return any(True for _ in activity.moves_since(seen, begin_s))
+    def _unmeasured(self, trial: Trial, obstacle: Obstacle) -> TrialResult:
+        """Returns the result of a trial whose recovery is unknown. The end of a fault may cure a stall, so a plan cannot pass then."""
+        if trial.is_from_plan and trial.awaits_recovery and obstacle is not Obstacle.NO_SPARE_BROKER:
+            self._ending.omit(Reason.UNMET, f"The run could not test the recovery from {trial.purpose}, because {obstacle}.")
+        return trial.result(TrialOutcome.NOT_TESTED, obstacle.value)
 
 
 def has_landed(seen: Observations, trial: Trial, faults: Sequence[FaultSpan]) -> bool:
@@ -235,9 +206,9 @@ def has_landed(seen: Observations, trial: Trial, faults: Sequence[FaultSpan]) ->
             continue
         sends = [send for send in activity.since(seen.sends, fault.at_s) if send.at_s < fault.until_s]
         sends = [send for send in sends if send.connection.broker.node_id in fault.nodes]
-        if trial.needs_producer and not sends:
+        if trial.lands_if is not Landing.HITS_CLIENT and not sends:
             continue
-        if not trial.needs_loss or _has_lost_a_record_or_could_not(seen, sends):
+        if trial.lands_if is not Landing.LOSES_RECORD or _has_lost_a_record_or_could_not(seen, sends):
             return True
     return False
 

@@ -1,21 +1,25 @@
-"""One fault of the default search, and what the application uses, from which the plans choose the faults."""
+"""One trial, and what the application uses, from which the plans choose the faults."""
 
 from __future__ import annotations
 
 import enum
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from random import Random
 
 import attrs
 
 from jepsen_like.application.activity import since
 from jepsen_like.application.observations import Observations, Send
+from jepsen_like.application.selection import REPETITION_MARK
+from jepsen_like.application.trial_results import TrialOutcome, TrialResult
 from raftkafka.cluster.faults.plans import Step
 from raftkafka.faults.kinds import KINDS, Runtime
 from raftkafka.faults.parser import parse_fault
 
 MAX_ATTEMPTS = 3
+INSTANCE_GROUP = "instance"
+LEADERSHIP_GROUP = "leadership"
 
 
 class Duration(enum.Enum):
@@ -31,20 +35,29 @@ class Duration(enum.Enum):
     """Its step's duration counts from when the fault has taken effect, such as when a partition has lost its leader."""
 
 
+class Landing(enum.Enum):
+    """What the brokers must have seen for a trial to have landed. Each condition includes the ones before it."""
+
+    HITS_CLIENT = enum.auto()
+    HITS_PRODUCER = enum.auto()
+    """A Produce request arrived at one of the fault's nodes."""
+    LOSES_RECORD = enum.auto()
+    """A new leader lacks a record that was sent without acks=all, provided that there is a new leader."""
+
+
 @attrs.frozen(kw_only=True)
 class Trial:
-    """A fault, or a few that belong together. The search repeats it up to `attempts` times until it lands."""
+    """A fault, or a few that belong together. The run repeats it up to `attempts` times until it lands."""
 
+    name: str
+    """Users select it by this name, so the name must not depend on a measurement or on a random choice."""
     steps: Sequence[Step]
     purpose: str
     """What it tests, as a noun phrase for the report."""
     is_essential: bool = False
     """Whether the run cannot pass unless it lands."""
     attempts: int = MAX_ATTEMPTS
-    needs_producer: bool = False
-    """Whether it has landed only if a Produce request arrived at one of its nodes."""
-    needs_loss: bool = False
-    """Whether it has landed only if a new leader lacks a record that was sent without acks=all, provided that there is a new leader."""
+    lands_if: Landing = Landing.HITS_CLIENT
     is_from_plan: bool = False
     """Whether it must prove a fix: each of its faults must come at its moment, and the run must be able to measure its recovery."""
     duration: Duration = Duration.FIXED
@@ -53,16 +66,33 @@ class Trial:
     aims_at_serving_follower: bool = False
     """Whether the target of its steps is replaced by a follower from which the application fetches at that time."""
     awaits_recovery: bool = attrs.field(default=attrs.Factory(lambda trial: trial.duration is not Duration.FIXED, takes_self=True))
-    """Whether the application must have resumed all its work before it, and must do so again after it."""
+    """Whether it causes a failover. The run then allows for long timeouts of the clients, and warns of a slow recovery."""
     needs_commits: bool = False
     """Whether the application has recovered only when it has committed, however rarely it does that."""
-    delay_s: float = 0.0
-    """How long the search waits before it."""
 
     @property
     def allows_exits(self) -> bool:
         """Whether the run restarts an instance that exits, until the application has recovered."""
         return any(KINDS[step.fault.kind].excuses_exits for step in self.steps)
+
+    @property
+    def group(self) -> str:
+        """The first part of its name."""
+        return self.name.partition("/")[0]
+
+    def result(self, outcome: TrialOutcome, reason: str = "") -> TrialResult:
+        return TrialResult(name=self.name, purpose=self.purpose, is_essential=self.is_essential, outcome=outcome, reason=reason)
+
+
+def numbered(trials: Iterable[Trial], *, after: Iterable[Trial] = ()) -> list[Trial]:
+    """Returns the trials, each with the number of its repetition if an earlier one, here or in `after`, has the same name."""
+    counts = Counter(trial.name.partition(REPETITION_MARK)[0] for trial in after)
+    unique = []
+    for trial in trials:
+        counts[trial.name] += 1
+        suffix = f"{REPETITION_MARK}{counts[trial.name]}" if counts[trial.name] > 1 else ""
+        unique.append(attrs.evolve(trial, name=trial.name + suffix))
+    return unique
 
 
 @attrs.frozen(kw_only=True)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Iterable
+from itertools import islice, takewhile
 
 import attrs
 
@@ -49,6 +50,18 @@ class Ledger:
             unmatched = list(self._unmatched.values())
         # Each unmatched input stands for one of the ids that were sent. Nothing tells which one, so the oldest are left out.
         return unmatched + sent[len(unmatched) :]
+
+    def since(self, sent_s: float) -> list[FedInput]:
+        """Returns those of `all` that were sent after a time. It reads only the end of the ledger."""
+
+        def is_recent(fed: FedInput) -> bool:
+            return fed.sent_s > sent_s
+
+        with self._lock:
+            unreplaced_count = max(0, len(self._inputs) - len(self._unmatched))
+            sent = takewhile(is_recent, islice(reversed(self._inputs.values()), unreplaced_count))
+            unmatched = takewhile(is_recent, reversed(self._unmatched.values()))
+            return [*sent, *unmatched][::-1]
 
     def has_sent(self, sent_id: str) -> bool:
         with self._lock:

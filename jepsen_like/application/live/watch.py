@@ -13,7 +13,6 @@ from jepsen_like.application.capture_files import LiveCaptures
 from jepsen_like.application.checks.recoveries import Recovery
 from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import FaultSpan, Observations
-from jepsen_like.application.open_transactions import blocked_until_s
 from jepsen_like.application.processes.instances import Instances
 from jepsen_like.chaos.reporting.progress import ProgressLine
 from raftkafka.base.printable import printable
@@ -40,6 +39,8 @@ class Course:
     faults: Sequence[FaultSpan] = ()
     skipped_faults: Sequence[str] = ()
     measured: Measurements = attrs.field(factory=Measurements)
+    trial_began_s: list[float] = attrs.field(factory=list)
+    """When each trial so far began."""
     has_removed_members: bool = False
     """Whether the run has ended a group session before its timeout."""
     is_aiming: bool = False
@@ -55,6 +56,8 @@ class Watch:
         self.course = Course()
         self.on_poll: list[Callable[[], None]] = []
         """The work that continues during every wait."""
+        self.describe_position: Callable[[], str] = lambda: ""
+        """Returns the beginning of the progress line, which says how far the trials have got."""
         self._captures = captures
         self._instances = instances
         self._line = line
@@ -104,7 +107,8 @@ class Watch:
             if is_done():
                 return True
             elapsed_s = time.time() - self.course.start_s
-            self._line.show(elapsed_s, f"{elapsed_s:8.1f} s  {printable(doing if isinstance(doing, str) else doing())}")
+            text = self.describe_position() + (doing if isinstance(doing, str) else doing())
+            self._line.show(elapsed_s, f"{elapsed_s:8.1f} s  {printable(text)}")
             return False
 
         return poll_until(probe, timeout_s=timeout_s, interval_s=_POLL_S)
@@ -117,20 +121,6 @@ class Watch:
                 return condition(seen)
 
         return self.wait(is_done, timeout_s=timeout_s, doing=doing)
-
-    def wait_unblocked(self, condition: Callable[[Observations], bool], *, timeout_s: float, doing: Activity) -> bool:
-        """Like `wait_for`, but the timeout counts only from the end of any transaction that an ended process has left open.
-
-        A process that ends during the wait does not count, or one that crashes again and again would make the wait endless.
-        """
-        began_s = time.time()
-        left_s = timeout_s
-        while left_s > 0:
-            if self.wait_for(condition, timeout_s=left_s, doing=doing):
-                return True
-            with self.now() as seen:
-                left_s = blocked_until_s(seen, time.time(), ended_before_s=began_s) + timeout_s - time.time()
-        return False
 
     def sleep(self, seconds: float, *, doing: Activity) -> None:
         """Lets time pass. Raises `ApplicationEnded`."""

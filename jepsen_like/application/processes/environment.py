@@ -45,7 +45,7 @@ _FOR_ONE_OF_SEVERAL_INSTANCES = {
     "MICRONAUT_SERVER_PORT": "{port}",
     "SPRING_KAFKA_STREAMS_STATE_DIR": "{dir}",
 }
-"""A single instance keeps the port that it is configured with, because the user's other commands may rely on it."""
+"""Without `--jobs`, a single instance keeps the port that it is configured with, because the user's other commands may rely on it."""
 
 
 @attrs.frozen(kw_only=True)
@@ -60,8 +60,11 @@ class Role:
 class Environment:
     """Holds the ports and directories of a run until `close`. `user_variables` are those of `--env`."""
 
-    def __init__(self, user_variables: Mapping[str, str], *, instance_count: int, racks: Sequence[str], scratch: Path) -> None:
+    def __init__(
+        self, user_variables: Mapping[str, str], *, instance_count: int, racks: Sequence[str], scratch: Path, job_number: int | None
+    ) -> None:
         self._racks = racks
+        self._job_number = job_number
         self._user_variables = user_variables
         self._instance_numbers = range(1, instance_count + 1)
         self._directories = Directories(scratch, instance_count)
@@ -71,10 +74,11 @@ class Environment:
         """Returns the variables that a command gets besides those of the run's own process."""
         templates = dict(_FOR_ALL_COMMANDS)
         templates["RAFTKAFKA_PORTS"] = " ".join(str(self._port_of(number)) for number in self._instance_numbers)
+        templates["RAFTKAFKA_JOB"] = str(self._job_number or 1)
         if role.is_instance:
             templates |= _FOR_AN_INSTANCE
             templates["RAFTKAFKA_RACK"] = rack_in_turn(self._racks, role.instance)
-        if role.is_instance and len(self._instance_numbers) > 1:
+        if role.is_instance and (len(self._instance_numbers) > 1 or self._job_number is not None):
             templates |= _FOR_ONE_OF_SEVERAL_INSTANCES
         templates |= self._user_variables
         expanded = {name: self.expand(template, role) for name, template in templates.items()}
@@ -82,11 +86,11 @@ class Environment:
 
     def expand(self, text: str, role: Role) -> str:
         """Replaces the placeholders in a text."""
-        return expand(text, lambda placeholder: self._value_of(placeholder, role))
+        return expand(text, lambda placeholder: self._value_of(placeholder, role), has_job=self._job_number is not None)
 
     def expand_in_command(self, text: str, role: Role) -> str:
         """Replaces the placeholders in a shell command. A value stays one word even if it has spaces."""
-        return expand(text, lambda placeholder: shlex.quote(self._value_of(placeholder, role)))
+        return expand(text, lambda placeholder: shlex.quote(self._value_of(placeholder, role)), has_job=self._job_number is not None)
 
     def close(self) -> None:
         self._ports.close()
@@ -99,6 +103,8 @@ class Environment:
                 return role.bootstrap.split(",")[0]
             case "instance":
                 return str(role.instance)
+            case "job":
+                return str(self._job_number)
             case "port":
                 return str(self._port_of(role.instance, placeholder.label))
             case "shared_port":

@@ -44,7 +44,11 @@ class Launcher:
         self._logs = logs
         self._watch = watch
         self._environment = Environment(
-            application.variables, instance_count=application.instances, racks=application.racks, scratch=scratch
+            application.variables,
+            instance_count=application.instances,
+            racks=application.racks,
+            scratch=scratch,
+            job_number=application.selection.job_number,
         )
         self._keeper: SetupKeeper | None = None
         self._is_torn_down = False

@@ -12,9 +12,10 @@ from typing import NamedTuple
 
 NAMES = ("bootstrap", "broker", "instance", "port", "dir", "scratch", "shared_port")
 
+JOB = "{job}"
 _OPENING_BRACE = r"(?<![${])\{"
 _PLACEHOLDER = re.compile(
-    _OPENING_BRACE + r"(?:(?P<name>bootstrap|broker|instance|dir|scratch)|(?P<port>port|shared_port)(?::(?P<label>[\w.-]+))?)\}"
+    _OPENING_BRACE + r"(?:(?P<name>bootstrap|broker|instance|dir|scratch|job)|(?P<port>port|shared_port)(?::(?P<label>[\w.-]+))?)\}"
 )
 _WORD_IN_BRACES = re.compile(_OPENING_BRACE + r" ?(?P<word>[\w.-]+)(?::[\w.-]*)? ?\}")
 _SIMILARITY = 0.75
@@ -27,10 +28,12 @@ class Placeholder(NamedTuple):
     label: str = ""
 
 
-def expand(text: str, value_of: Callable[[Placeholder], str]) -> str:
-    """Replaces each placeholder with its value."""
+def expand(text: str, value_of: Callable[[Placeholder], str], *, has_job: bool = False) -> str:
+    """Replaces each placeholder with its value. In a run without `--jobs`, `{job}` is the user's own text."""
 
     def replace(match: re.Match[str]) -> str:
+        if match[0] == JOB and not has_job:
+            return JOB
         return value_of(Placeholder(name=match["name"] or match["port"], label=match["label"] or ""))
 
     return _PLACEHOLDER.sub(replace, text)

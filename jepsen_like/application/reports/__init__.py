@@ -5,4 +5,6 @@ Read in this order:
 - `summary`: the one screen with which a run ends, also as Markdown.
 - `text_report` and `html_report`: the reports for people. `activity_chart` draws the picture of the HTML page.
 - `ci_reports`: JSON and JUnit XML, for programs.
+- `merging`: makes one `report.json` from those of several jobs or shards, and `merged_files` renders it. `shards` finds and checks
+  the reports of shards.
 """

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 from xml.etree import ElementTree
 
@@ -19,10 +19,12 @@ from jepsen_like.application.observations import FaultSpan
 from jepsen_like.application.reports.report import Report, client_facts
 from jepsen_like.application.reports.text_report import finding_text, setup_log_lines
 from jepsen_like.application.short_plans import ShortPlan
+from jepsen_like.application.trial_results import TrialOutcome, TrialResult
 from jepsen_like.application.verdict import LIMITS, Result
 from raftkafka.base.printable import printable
 
 JSON_VERSION = 1
+TRIALS_SUITE = "trials"
 _DECIMALS = 3
 """Times are rounded to milliseconds."""
 
@@ -37,11 +39,14 @@ def report_json(report: Report) -> str:
         "exit_code": verdict.exit_code,
         "doubts": list(verdict.doubts),
         "run": {"system": report.version, **report.facts, "repeat": report.command},
+        "seed": report.seed,
+        "shard": str(report.shard) if report.shard else None,
         "measured": _measured(report),
         "setup_problem": _setup_problem(report),
+        "trials": [trial_json(trial, start_s=verdict.start_s) for trial in verdict.trials],
         "faults": [_injected_fault(report, fault) for fault in verdict.faults],
         "tested": verdict.tested,
-        "not_tested": verdict.untested,
+        "not_tested": report.untested,
         "shortcuts": report.shortcuts,
         "lag": [attrs.asdict(lag) for lag in verdict.lags],
         "findings": [_finding(report, finding) for finding in verdict.findings],
@@ -49,6 +54,34 @@ def report_json(report: Report) -> str:
         "limits": LIMITS,
     }
     return json.dumps(data, indent=2) + "\n"
+
+
+def trial_json(trial: TrialResult, *, start_s: float = 0.0) -> dict[str, Any]:
+    return {
+        "name": trial.name,
+        "purpose": trial.purpose,
+        "essential": trial.is_essential,
+        "result": trial.outcome.value,
+        "reason": trial.reason or None,
+        "recovery_s": None if trial.recovery_s is None else round(trial.recovery_s, _DECIMALS),
+        "errors": trial.errors,
+        "at_s": None if trial.began_s is None else round(trial.began_s - start_s, _DECIMALS),
+        "duration_s": round(trial.duration_s, _DECIMALS),
+    }
+
+
+def trial_from_json(data: Mapping[str, Any]) -> TrialResult:
+    return TrialResult(
+        name=data["name"],
+        purpose=data["purpose"],
+        is_essential=data["essential"],
+        outcome=TrialOutcome(data["result"]),
+        reason=data["reason"] or "",
+        recovery_s=data["recovery_s"],
+        errors=data["errors"],
+        began_s=data["at_s"],
+        duration_s=data["duration_s"],
+    )
 
 
 def _injected_fault(report: Report, fault: FaultSpan) -> dict[str, Any]:
@@ -113,6 +146,7 @@ def _finding(report: Report, finding: Finding) -> dict[str, Any]:
         "count": finding.count,
         "summary": finding.summary,
         "causes": causes,
+        "explanation": finding_text(report, finding),
         "example": finding.example,
         "timeline": [{"at_s": _since_start(report, at_s), "event": text} for at_s, text in finding.timeline],
         "advice": {"text": finding.kind.advice, **lines},
@@ -150,6 +184,7 @@ def _fault(report: Report, fault: FaultSpan) -> dict[str, Any]:
     return {
         "kind": fault.kind,
         "text": fault.text,
+        "trial": fault.trial or None,
         "at_s": _since_start(report, fault.at_s),
         "until_s": _since_start(report, fault.until_s),
     }
@@ -160,7 +195,7 @@ def _since_start(report: Report, at_s: float) -> float:
 
 
 def report_junit(report: Report) -> str:
-    """Returns one test suite for the application and one for each client. A finding is a test case, and an unknown result is an error."""
+    """Returns test suites for the application, each client and the trials. A finding is a test case, and an unknown result an error."""
     verdict = report.verdict
     root = ElementTree.Element("testsuites", name="raftkafka chaos", time=f"{verdict.end_s - verdict.start_s:.3f}")
 
@@ -176,11 +211,32 @@ def report_junit(report: Report) -> str:
         facts = [printable(f"{label}: {text}") for label, text in client_facts(section)]
         ElementTree.SubElement(suite, "system-out").text = "\n".join(facts)
 
+    return junit_text(root, report.trials, seed=report.seed)
+
+
+def junit_text(root: ElementTree.Element, trials: Sequence[TrialResult], *, seed: int | None) -> str:
+    """Adds a suite with a test case for each trial, and returns the document."""
+    if trials:
+        suite = ElementTree.SubElement(root, "testsuite", name=TRIALS_SUITE)
+        suite.extend([_trial_case(trial, seed) for trial in trials])
     _make_names_unique(root)
     for element in (root, *root):
         _add_counts(element)
     ElementTree.indent(root)
     return '<?xml version="1.0" encoding="UTF-8"?>\n' + ElementTree.tostring(root, encoding="unicode") + "\n"
+
+
+def _trial_case(trial: TrialResult, seed: int | None) -> ElementTree.Element:
+    name = trial.name if seed is None else f"{trial.name} (seed {seed})"
+    case = ElementTree.Element("testcase", classname=TRIALS_SUITE, name=printable(name), time=f"{trial.duration_s:.3f}")
+    text = printable(trial.text)
+    if trial.outcome is TrialOutcome.FAILED:
+        ElementTree.SubElement(case, "failure", type="trial", message=text)
+    elif trial.outcome is TrialOutcome.NOT_TESTED:
+        ElementTree.SubElement(case, "skipped", message=text)
+    else:
+        ElementTree.SubElement(case, "system-out").text = text
+    return case
 
 
 def _add_suite(root: ElementTree.Element, report: Report, subject: str, findings: Sequence[Finding]) -> ElementTree.Element:
@@ -214,6 +270,6 @@ def _make_names_unique(root: ElementTree.Element) -> None:
 
 
 def _add_counts(element: ElementTree.Element) -> None:
-    for attribute, tag in (("tests", "testcase"), ("failures", "failure"), ("errors", "error")):
+    for attribute, tag in (("tests", "testcase"), ("failures", "failure"), ("errors", "error"), ("skipped", "skipped")):
         count = len(element.findall(f".//{tag}"))
         element.set(attribute, str(count))

@@ -9,6 +9,7 @@ from jepsen_like.application.findings import Finding
 from jepsen_like.application.reports.activity_chart import activity_chart
 from jepsen_like.application.reports.report import STALL_COLUMNS, Report, client_facts
 from jepsen_like.application.reports.text_report import setup_log_lines
+from jepsen_like.application.trial_results import totals_text
 from jepsen_like.application.verdict import LIMITS
 from jepsen_like.html_page import banner, escaped, file_links, html_table, labelled, page, preformatted
 
@@ -24,6 +25,7 @@ def report_page(report: Report) -> str:
         _finding(report, verdict.errors[0]) if verdict.errors else "",
         activity_chart(report),
         _summary(report),
+        _trials(report),
         "<h2>Coverage</h2>" + labelled(report.coverage_lines()),
         *_application(report),
         *(_client(report, section) for section in verdict.clients),
@@ -42,6 +44,13 @@ def _summary(report: Report) -> str:
         links.append(f'<li>{finding.label}: <a href="#finding-{number}">{escaped(text)}</a>')
     items = "".join(links) + _list_items(report.verdict.doubts)
     return f"<h2>Findings</h2><ul>{items}</ul>" if items else ""
+
+
+def _trials(report: Report) -> str:
+    if not report.trials:
+        return ""
+    rows = [(trial.name, trial.purpose, trial.text) for trial in report.trials]
+    return f"<h2>Trials</h2><p>{totals_text(report.trials)}</p>{html_table([('trial', 'what it tests', 'result'), *rows])}"
 
 
 def _setup_problem(report: Report) -> str:

@@ -10,7 +10,9 @@ from jepsen_like.application.client_sections import ClientSection
 from jepsen_like.application.findings import Finding, counted
 from jepsen_like.application.libraries import lines_for
 from jepsen_like.application.observations import FaultSpan
+from jepsen_like.application.selection import Shard
 from jepsen_like.application.short_plans import Faults, ShortPlan
+from jepsen_like.application.trial_results import TrialResult, own_trials, untested_trial_texts
 from jepsen_like.application.verdict import Verdict
 
 MAX_FAULTS_SHOWN = 3
@@ -27,6 +29,7 @@ class Report:
     facts: Mapping[str, str]
     command: str
     seed: int | None = None
+    shard: Shard | None = None
     files: Sequence[str] = ()
     was_interrupted: bool = False
     shortcuts: Sequence[str] = ()
@@ -35,6 +38,14 @@ class Report:
     all_faults: Faults = ()
     short_plans: Sequence[ShortPlan] = ()
     """One for each of the verdict's errors."""
+
+    @property
+    def trials(self) -> list[TrialResult]:
+        return own_trials(self.verdict.trials)
+
+    @property
+    def untested(self) -> list[str]:
+        return [*untested_trial_texts(self.trials), *self.verdict.untested]
 
     def short_plan(self, finding: Finding) -> ShortPlan | None:
         return next((plan for error, plan in zip(self.verdict.errors, self.short_plans, strict=False) if error is finding), None)
@@ -51,7 +62,8 @@ class Report:
         return f"{finding.label.upper()} {finding.kind.title}: {finding.summary}"
 
     def fault_text(self, fault: FaultSpan) -> str:
-        return f"{fault.kind} at {fault.at_s - self.verdict.start_s:.1f} s ({fault.text})"
+        trial = f" in {fault.trial}" if fault.trial else ""
+        return f"{fault.kind} at {fault.at_s - self.verdict.start_s:.1f} s ({fault.text}){trial}"
 
     def details(self, finding: Finding) -> list[tuple[str, str]]:
         """Returns the labelled lines that explain a finding."""
@@ -60,7 +72,8 @@ class Report:
         events = [(f"{at_s - self.verdict.start_s:.3f} s", text) for at_s, text in finding.timeline]
         advice = [("Advice", kind.advice), *lines_for(kind.remedy, self.libraries(finding), wrapper=self.wrapper)]
         allowed = [("Allowed", f"by {finding.allowed_by}")] if finding.allowed_by else []
-        if finding.client is None and not allowed and any(name == kind.name for name, _ in self.verdict.criteria.allowed):
+        is_allowed_for_a_client = any(each.finding == kind.name and each.client_id is not None for each in self.verdict.criteria.allowed)
+        if finding.client is None and not allowed and is_allowed_for_a_client:
             allowed = [("Not allowed", f"This finding belongs to the whole application, not to a client id. Use --allow {kind.name}.")]
         return [*causes, ("Example", finding.example), *events, *advice, *allowed]
 
@@ -106,7 +119,7 @@ class Report:
         )
         return [
             *(("Tested", each) for each in verdict.tested),
-            *(("Not tested", each) for each in verdict.untested),
+            *(("Not tested", each) for each in self.untested),
             *(("Shortcut", each) for each in self.shortcuts),
             *(("Final lag", each) for each in lags),
         ]

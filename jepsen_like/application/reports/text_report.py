@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator
 from jepsen_like.application.client_sections import ClientSection
 from jepsen_like.application.findings import Finding
 from jepsen_like.application.reports.report import STALL_COLUMNS, Report, client_facts
+from jepsen_like.application.trial_results import totals_text
 from jepsen_like.application.verdict import LIMITS
 from raftkafka.base.printable import printable
 from raftkafka.base.tables import table
@@ -23,6 +24,8 @@ def report_text(report: Report) -> str:
         lines += _client(report, section)
     # A run that stopped at a setup problem has tested nothing, and the problem should be what the user reads.
     if report.verdict.setup_problem is None:
+        if report.trials:
+            lines += ["", "Trials", *table([(trial.name, trial.text) for trial in report.trials], indent=2).split("\n")]
         lines += _limits_and_coverage(report)
     else:
         lines += ["", "Setup problem", *labelled_lines(report.setup_lines(), indent=2)]
@@ -72,6 +75,8 @@ def verdict_lines(report: Report) -> Iterator[str]:
     """Yields the result, and a line for each finding and each doubt."""
     verdict = report.verdict
     yield f"{verdict.result.value.upper()}. {verdict.reason}"
+    if report.trials:
+        yield f"  {totals_text(report.trials)}"
     for finding in verdict.findings:
         yield f"  {finding.label:<9}{finding.client or 'application'}: {finding.summary}"
     for doubt in verdict.doubts:

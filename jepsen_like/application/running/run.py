@@ -23,11 +23,15 @@ from jepsen_like.application import activity, kinds
 from jepsen_like.application.analysis import analyze
 from jepsen_like.application.capture_files import LiveCaptures, read_captures
 from jepsen_like.application.checks.lifecycle import COMPOSE_CANCELLED, SURVIVOR_ADVICE
+from jepsen_like.application.checks.rejections import UsualRejections, accepting_since_s
 from jepsen_like.application.coverage import shortcut_texts
 from jepsen_like.application.diagnosis.broker_access import BrokerAccess
+from jepsen_like.application.faults.agenda import Agenda
+from jepsen_like.application.faults.claims import Claims
 from jepsen_like.application.faults.default_faults import DefaultFaults, expected_duration_s
 from jepsen_like.application.faults.instance_faults import InstanceFaults
-from jepsen_like.application.faults.plan_trials import follow_trials, has_trials
+from jepsen_like.application.faults.plan_trials import has_trials, trials_of_plan
+from jepsen_like.application.faults.recovery import RecoveryWait
 from jepsen_like.application.faults.schedule import FaultSchedule
 from jepsen_like.application.faults.sessions import remove_members
 from jepsen_like.application.faults.trial_runner import TrialRunner
@@ -74,14 +78,26 @@ _CANNOT_EXECUTE = (126, 127)
 """The shell's exit codes for a command that is not executable, or not found."""
 
 
-def run_application(application: Application, options: Options, *, is_quiet: bool = False) -> tuple[Report, Path]:
+@attrs.frozen(kw_only=True)
+class Job:
+    """What one of several parallel jobs gets from the command that has started them."""
+
+    directory: Path
+    """The directory for its report."""
+    claims: Claims
+    began_s: float
+    """The Unix time from which the budget counts."""
+    line: ProgressLine
+
+
+def run_application(application: Application, options: Options, *, is_quiet: bool = False, job: Job | None = None) -> tuple[Report, Path]:
     """Executes a run, and returns its report and the report's directory. Raises `InvalidOptions`."""
     raise_open_file_limit()
-    plan = _checked_plan(application, options)
+    plan = checked_own_faults(application, options)
     application = attrs.evolve(application, racks=application.racks[: options.node_count])  # No instance gets a rack without a node.
     scratch = Path(tempfile.mkdtemp(prefix="raftkafka-chaos-"))
-    with Reaper(scratch) as reaper, ProgressLine(is_quiet=is_quiet) as line, interrupts():
-        run = _Run(application, options, plan, reaper=reaper, scratch=scratch, line=line)
+    with Reaper(scratch) as reaper, job.line if job else ProgressLine(is_quiet=is_quiet) as line, interrupts():
+        run = _Run(application, options, plan, reaper=reaper, scratch=scratch, line=line, job=job)
         run.execute()
         line.say("Analyzing what the brokers observed.\n")
         try:
@@ -98,6 +114,7 @@ def run_application(application: Application, options: Options, *, is_quiet: boo
         facts=facts,
         command=options.command,
         seed=options.seed,
+        shard=application.selection.shard,
         was_interrupted=run.was_interrupted,
         shortcuts=run.shortcuts(),
         wrapper=wrapper_of(application.command, run.directory.glob("application*.log")),
@@ -113,13 +130,17 @@ def run_application(application: Application, options: Options, *, is_quiet: boo
     return report, run.directory
 
 
-def _checked_plan(application: Application, options: Options) -> Sequence[Step]:
+def checked_own_faults(application: Application, options: Options) -> Sequence[Step]:
     """Returns the user's own faults. Raises `InvalidOptions`."""
     plan = checked_plan(options, range(1, options.node_count + 1), Runtime.APPLICATION)
     for step in plan:
         names_instance = KINDS[step.fault.kind].only is Runtime.APPLICATION and step.fault.target != "any"
         if names_instance and int(step.fault.target.removeprefix("i")) > application.instances:
             raise InvalidOptions(f"{str(step.fault)!r}: there is no such instance, because --instances is {application.instances}.")
+    selection = application.selection
+    selects_trials = bool(selection.only or selection.skip or selection.shard) or selection.job_count > 1 or selection.budget_s < math.inf
+    if selects_trials and application.has_own_faults and not has_trials(plan):
+        raise InvalidOptions("--only, --skip, --budget, --jobs and --shard need trials: the default faults, or a plan with trial lines.")
     return plan if application.has_own_faults else ()
 
 
@@ -127,7 +148,15 @@ class _Run:
     """The steps between starting and stopping the cluster. What goes wrong in them is noted in `ending`."""
 
     def __init__(
-        self, application: Application, options: Options, plan: Sequence[Step], *, reaper: Reaper, scratch: Path, line: ProgressLine
+        self,
+        application: Application,
+        options: Options,
+        plan: Sequence[Step],
+        *,
+        reaper: Reaper,
+        scratch: Path,
+        line: ProgressLine,
+        job: Job | None,
     ) -> None:
         self._application = application
         self._options = options
@@ -135,16 +164,19 @@ class _Run:
         self._scratch = scratch
         self._captures = scratch / "captures"
         self._captures.mkdir()
+        self._claims = job.claims if job else Claims(scratch)
+        self._deadline_s = (job.began_s if job else time.time()) + application.selection.budget_s
         self.cluster, self._listeners = configure_cluster(application, options, scratch=scratch, captures=self._captures)
         self.cluster.on_launch = reaper.watch
-        self.directory = report_directory(options)
+        self.directory = job.directory if job else report_directory(options)
         self.ending = Ending()
         self.was_interrupted = False
         self.faults: Faults = ()
         self.criteria = Criteria(
             max_outage_s=options.max_outage_s,
             fail_on=Severity.WARNING if application.fails_on_warnings else Severity.ERROR,
-            needs_faults=bool(plan) or not application.has_own_faults,
+            # One of several clusters may get no trial that lands. The merged report requires that of them together.
+            needs_faults=(bool(plan) or not application.has_own_faults) and application.selection.cluster_count == 1,
             allowed=application.allowed,
             input_topic=application.input.topic if application.input else None,
             outputs=application.outputs,
@@ -154,6 +186,7 @@ class _Run:
             usual_replicas=int(self.cluster.layout.settings.get("default.replication.factor", options.node_count)),
         )
         self._stopped_s = math.inf
+        self._usual_rejections: UsualRejections | None = None
         self._early_end: FailedFast | None = None
 
         self._launcher = Launcher(
@@ -281,7 +314,8 @@ class _Run:
     def _inject_faults(self) -> None:
         """Injects the faults, and heals the cluster however they end."""
         application = self._application
-        self._instances.restarts_failures = application.may_crash or application.allows(kinds.CRASHED.name)
+        allows_crashes = any(each.finding == kinds.CRASHED.name and each.client_id is None for each in application.allowed)
+        self._instances.restarts_failures = application.may_crash or allows_crashes
         if self._flow is not None:
             measured = self._watch.course.measured
             faults_s = expected_duration_s(application, self._options, measured)
@@ -296,7 +330,8 @@ class _Run:
         except FailedFast as early_end:
             self._early_end = early_end
             self.ending.has_failed_fast = True
-            self.ending.omit(Reason.OPTIONAL, "The remaining faults, because --fail-fast has ended the run.")
+            if not self.ending.trials:
+                self.ending.omit(Reason.OPTIONAL, "The remaining faults, because --fail-fast has ended the run.")
         finally:
             self._watch.on_poll.remove(suspicions.look_if_due)
             self.ending.omit(Reason.UNMET, *instance_faults.control_failures)
@@ -305,15 +340,49 @@ class _Run:
     def _follow(self, schedule: FaultSchedule, fail_fast: FailFast | None) -> None:
         """Injects the faults of a plain plan at their times, and any others as trials."""
         options = self._options
+        recovery = RecoveryWait(self._watch, self._flow)
+        self._usual_rejections = recovery.usual_rejections
         if self._application.has_own_faults and not has_trials(self._plan):
             schedule.follow(self._plan, time_s=options.time_s, completes=options.min_after_plan_s is not None, between=fail_fast)
             return
-        runner = TrialRunner(self.cluster, self._instances, schedule=schedule, watch=self._watch, flow=self._flow, fail_fast=fail_fast)
-        with runner.reporting_to(self.ending):
-            if self._application.has_own_faults:
-                follow_trials(self._plan, runner, self._watch)
-            else:
-                DefaultFaults(self._application, options, self.cluster, runner, watch=self._watch, flow=self._flow).run()
+        runner = TrialRunner(
+            self.cluster,
+            self._instances,
+            application=self._application,
+            criteria=self.criteria,
+            schedule=schedule,
+            watch=self._watch,
+            recovery=recovery,
+            ending=self.ending,
+        )
+        agenda = Agenda(
+            self._application,
+            runner,
+            watch=self._watch,
+            ending=self.ending,
+            claims=self._claims,
+            deadline_s=self._deadline_s,
+            note=schedule.note,
+            check_suspicions=fail_fast.run if fail_fast else None,
+        )
+        with agenda.reporting():
+            try:
+                self._run_trials(agenda)
+            except FailedFast:
+                self._claims.stop()
+                raise
+
+    def _run_trials(self, agenda: Agenda) -> None:
+        if not self._application.has_own_faults:
+            DefaultFaults(
+                self._application, self._options, self.cluster, agenda, watch=self._watch, flow=self._flow, ending=self.ending
+            ).run()
+            return
+        with self._watch.now() as seen:
+            trials = agenda.add(trials_of_plan(self._plan, seen))
+        agenda.announce()
+        for trial in trials:
+            agenda.run(trial)
 
     def _heal(self, schedule: FaultSchedule) -> None:
         def poll_health() -> bool:
@@ -354,27 +423,31 @@ class _Run:
         CatchUp(self._application, self._watch, self._flow, awaited_s=self._early_end.awaited_s if self._early_end else -math.inf).wait()
 
     def _end_input(self, feeder: Feeder) -> None:
-        """Ends the input. An input command must first get one accepted, or a service that rejects every request would pass."""
-        course = self._watch.course
-        has_command = self._application.input is not None and self._application.input.command is not None
-
-        def accepts_input() -> bool:
-            return any(fed.accepted_s is not None and fed.sent_s > course.healed_s for fed in feeder.ledger.all())
-
-        if has_command:
-            self._watch.wait(
-                lambda: accepts_input() or feeder.is_done,
-                timeout_s=self._application.catch_up_s or activity.return_to_work_s(course.measured),
-                doing="waiting until an input is accepted on the healed cluster",
-            )
+        """Ends the input. A service must first accept the inputs of a command as usual, or one that rejects them would pass."""
+        self._watch.wait(
+            lambda: self._why_input_is_rejected(feeder) is None or feeder.is_done,
+            timeout_s=self._application.catch_up_s or activity.return_to_work_s(self._watch.course.measured),
+            doing="waiting until the input is accepted on the healed cluster",
+        )
+        was_accepting = self._why_input_is_rejected(feeder) is None
         feeder.finish()
         self._watch.wait(lambda: feeder.is_done, timeout_s=math.inf, doing="waiting for the last inputs to be accepted")
         if feeder.error is not None:
             self.ending.omit(Reason.CUT_SHORT, f"The run could not feed its input: {feeder.error.removesuffix('.')}.")
-        elif has_command and not accepts_input():
+        elif not was_accepting and (text := self._why_input_is_rejected(feeder)) is not None:
             # This comes first, because it also explains why the application has done no work.
-            text = "No input was accepted after the last fault. Either the service rejects its input, or the input command hangs"
             self.ending.omissions.insert(0, Omission(Reason.UNMET, f"{text}; see input.log."))
+
+    def _why_input_is_rejected(self, feeder: Feeder) -> str | None:
+        if self._usual_rejections is None:
+            return None
+        healed_s = self._watch.course.healed_s
+        inputs = feeder.ledger.since(healed_s)
+        if all(fed.accepted_s is None for fed in inputs):
+            return "No input was accepted after the last fault. Either the service rejects its input, or the input command hangs"
+        if accepting_since_s(inputs, self._usual_rejections, healed_s) == math.inf:
+            return "After the last fault, the service still rejected more of its inputs than it did without faults"
+        return None
 
     def _finish(self) -> None:
         """Reads the outputs and runs `--verify`, before or after it has stopped the application."""

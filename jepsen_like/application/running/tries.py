@@ -10,6 +10,7 @@ import attrs
 from jepsen_like.application.reports.files import write_reports
 from jepsen_like.application.reports.report import Report
 from jepsen_like.application.running.run import run_application
+from jepsen_like.application.selection import Selection
 from jepsen_like.application.settings import Application
 from jepsen_like.application.short_plans import plan_text, write_short_plan
 from jepsen_like.application.shrinking import Shrinker, Try
@@ -26,12 +27,15 @@ TRIES_FOLDER = "tries"
 def shrink_errors(application: Application, options: Options, report: Report, directory: Path, *, say: Callable[[str], None]) -> Report:
     """Shrinks the plan of each error, and writes the reports again. Ctrl-C keeps the results so far."""
 
+    # A try runs all its trials, but keeps the job's database and containers.
+    selection = Selection(job_number=application.selection.job_number)
+
     def run_try(wanted: Try, number: int) -> Verdict:
         faults = wanted.faults
         # The seed of a plan draws the random moments, which should differ from try to try.
         script = parse_plan(plan_text(faults), seed=options.seed + number, runtime=Runtime.APPLICATION) if faults else ()
         try_report, _ = run_application(
-            attrs.evolve(application, has_own_faults=True, fails_fast=False, knows_its_error=not wanted.awaits_stalls),
+            attrs.evolve(application, has_own_faults=True, selection=selection, fails_fast=False, knows_its_error=not wanted.awaits_stalls),
             attrs.evolve(
                 options,
                 script=script,

@@ -9,8 +9,9 @@ import attrs
 import pytest
 
 from jepsen_like.application.checks.exposures import find_exposures, was_hit_by_crash
-from jepsen_like.application.faults.trial_runner import has_landed, has_worked_since
-from jepsen_like.application.faults.trials import Trial, step_of
+from jepsen_like.application.checks.recovery_state import has_worked_since
+from jepsen_like.application.faults.trial_runner import has_landed
+from jepsen_like.application.faults.trials import Landing, Trial, step_of
 from jepsen_like.application.inputs.ids import IdFinder
 from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import End, FaultSpan, Process
@@ -20,7 +21,7 @@ from raftkafka.protocol.api_keys import ApiKey
 from tests.jepsen_like.application.build import Run, working
 from tests.jepsen_like.application.pipelines import IDS, A, B, C, D, fetched_four, pipeline_of, write
 
-TRIAL = Trial(steps=[step_of("kill", Random(1), duration_s=1)], purpose="a crash")
+TRIAL = Trial(name="kill", steps=[step_of("kill", Random(1), duration_s=1)], purpose="a crash")
 
 
 @pytest.mark.parametrize(("connection", "result"), [(2, Result.PASSED), (1, Result.UNKNOWN)])
@@ -58,7 +59,7 @@ def test_fault_that_missed_its_moment_or_its_producer_has_not_landed() -> None:
     run = fetched_four()
     assert has_landed(run.seen, TRIAL, [run.fault])
     assert not has_landed(run.seen, TRIAL, [attrs.evolve(run.fault, missed="just after a commit")])
-    assert not has_landed(run.seen, attrs.evolve(TRIAL, needs_producer=True), [run.fault])
+    assert not has_landed(run.seen, attrs.evolve(TRIAL, lands_if=Landing.HITS_PRODUCER), [run.fault])
 
 
 def test_essential_fault_that_never_landed_makes_the_result_unknown() -> None:

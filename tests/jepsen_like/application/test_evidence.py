@@ -8,6 +8,7 @@ import pytest
 from jepsen_like.application.checks.progress import GroupLag
 from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import Client, End, MemberAction, Partition, Process
+from jepsen_like.application.selection import Allowance
 from jepsen_like.application.verdict import Criteria, Ending, Result
 from raftkafka.base.errors import ErrorCode
 from raftkafka.protocol.api_keys import ApiKey
@@ -260,7 +261,7 @@ def test_run_with_a_verify_command_is_not_told_to_name_an_output(is_verified: bo
 def test_instance_that_exits_for_good_fails_even_if_crashes_are_allowed(codes: tuple[int, ...]) -> None:
     run = consuming(fetches_until_s=100)
     run.seen.processes += (Process(instance=2, at_s=0, until_s=12, end=End.EXITED, exit_code=code) for code in codes)
-    verdict = run.verdict(criteria=Criteria(allowed=[("application-crashed", None)]))
+    verdict = run.verdict(criteria=Criteria(allowed=[Allowance("application-crashed", None)]))
     assert [each.kind.name for each in verdict.findings if verdict.criteria.fails(each)] == ["stopped-working"]
 
 

@@ -9,6 +9,7 @@ import pytest
 from jepsen_like.application.observations import End, FaultSpan, Process
 from jepsen_like.application.reports.ci_reports import report_json
 from jepsen_like.application.reports.text_report import report_text
+from jepsen_like.application.selection import Allowance
 from jepsen_like.application.verdict import Criteria, Ending, Verdict
 from tests.jepsen_like.application.build import Run
 from tests.jepsen_like.application.pipelines import IDS, A, B, C, D, causes, fetched_four, pipeline_of, verdict, write
@@ -104,7 +105,7 @@ def test_uncommitted_inputs_are_a_backlog_and_the_stall_is_the_first_error() -> 
 def test_backlog_is_allowed_by_both_names(name: str) -> None:
     run = stuck_after_the_first_fault()
     pipeline = pipeline_of(run)
-    found = run.verdict(Ending(pipeline=pipeline), Criteria(outputs=pipeline.outputs, allowed=[(name, None)]))
+    found = run.verdict(Ending(pipeline=pipeline), Criteria(outputs=pipeline.outputs, allowed=[Allowance(name, None)]))
     assert [error.kind.title for error in found.errors] == ["stopped-working"]
 
 

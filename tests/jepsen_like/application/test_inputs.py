@@ -148,7 +148,7 @@ def test_toml_file_sets_the_options_and_the_command_line_overrides_it(tmp_path: 
     assert result.exit_code == 0, result.output
     ((application, options),) = runs
     assert (application.instances, application.may_crash, application.directory) == (3, True, tmp_path)
-    assert (application.allowed, options.settings) == ([("retry-storm", "billing")], {"num.partitions": "6"})
+    assert (application.allowed, options.settings) == ([("retry-storm", "billing", None)], {"num.partitions": "6"})
     assert application.input is not None
     assert next(make_records(application.input)).headers == (Header("ce.id", "order-1"),)
     assert application.variables == {"A": "file", "B": "given"}

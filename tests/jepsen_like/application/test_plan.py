@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
 from pathlib import Path
 
 import attrs
@@ -9,11 +10,12 @@ import pytest
 
 from jepsen_like.application import thresholds
 from jepsen_like.application.faults.broker_plan import BrokerPlan
+from jepsen_like.application.faults.default_faults import delay_between_s
 from jepsen_like.application.faults.followers import serving_follower
 from jepsen_like.application.faults.instance_plan import InstancePlan, outage_s_of
 from jepsen_like.application.faults.leadership_plan import LeadershipPlan, RoundOptions
 from jepsen_like.application.faults.trial_runner import has_landed
-from jepsen_like.application.faults.trials import Duration
+from jepsen_like.application.faults.trials import Duration, Landing
 from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import Broker, Connection, FaultSpan, Partition, Position
 from jepsen_like.chaos.nemesis import save_plan
@@ -108,7 +110,7 @@ def test_three_seeds_begin_with_different_faults_and_omit_none() -> None:
 @pytest.mark.parametrize(("seed", "delayed_kinds"), [(1, []), (2, ["flap-leader"]), (3, ["flap-leader"])])
 def test_fault_after_an_outage_waits_until_an_exit_is_an_error_again(seed: int, delayed_kinds: list[str]) -> None:
     trials = LeadershipPlan(copying().seen, RoundOptions(may_lose_data=True), seed=seed).trials()
-    delayed = [trial for trial in trials if trial.delay_s >= thresholds.EXIT_AFTER_OUTAGE_S]
+    delayed = [trial for previous, trial in pairwise(trials) if delay_between_s(previous, trial) >= thresholds.EXIT_AFTER_OUTAGE_S]
     assert [fault.kind for fault in faults_of(delayed)] == delayed_kinds
 
 
@@ -244,9 +246,9 @@ def test_records_that_are_written_after_every_restart_get_no_faults_either() -> 
     run.seen.faults.append(FaultSpan(kind="kill-instance", text="kill instance 1", at_s=10, until_s=12, instance=1))
     run.restart(10)
     run.send(13, "the connector is running")
-    assert not any(trial.needs_producer for trial in BrokerPlan(run.seen, seed=1).first_trials())
+    assert not any(trial.lands_if is Landing.HITS_PRODUCER for trial in BrokerPlan(run.seen, seed=1).first_trials())
     run.send(20, "a rare output")
-    assert any(trial.needs_producer for trial in BrokerPlan(run.seen, seed=1).first_trials())
+    assert any(trial.lands_if is Landing.HITS_PRODUCER for trial in BrokerPlan(run.seen, seed=1).first_trials())
 
 
 def test_each_topic_fails_alone_and_gets_long_outages_in_turn() -> None:

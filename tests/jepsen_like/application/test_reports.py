@@ -18,6 +18,7 @@ from jepsen_like.application.reports.ci_reports import report_json, report_junit
 from jepsen_like.application.reports.html_report import report_page
 from jepsen_like.application.reports.report import Report
 from jepsen_like.application.reports.text_report import report_text
+from jepsen_like.application.selection import Allowance
 from jepsen_like.application.verdict import LIMITS, Criteria, Ending, Omission, Reason, Verdict
 from raftkafka.protocol.api_keys import ApiKey
 from tests.jepsen_like.application.build import Run, working
@@ -62,7 +63,7 @@ def test_client_id_stays_text() -> None:
         ((End.STOPPED, 1), Ending(), Criteria(), 1, "1", "0"),
         ((End.EXITED, 0), Ending(), Criteria(), 0, "0", "0"),
         ((End.EXITED, -9), Ending(), Criteria(), 1, "1", "0"),
-        ((End.EXITED, -9), Ending(), Criteria(allowed=[("application-crashed", None)]), 0, "0", "0"),
+        ((End.EXITED, -9), Ending(), Criteria(allowed=[Allowance("application-crashed", None)]), 0, "0", "0"),
         ((End.STOPPED, 0), Ending(verify_failure="It exited with code 1."), Criteria(), 1, "1", "0"),
         ((End.STOPPED, None), Ending(), Criteria(), 0, "0", "0"),
         ((End.STOPPED, None), Ending(), Criteria(fail_on=Severity.WARNING), 1, "1", "0"),
@@ -86,13 +87,13 @@ def test_finding_can_be_allowed_for_one_client_id_in_all_its_instances() -> None
     run.send(30, "d", acks=1, client="mail (instance 2)")
     run.elect(31, 2, keeps=3, lost_s=30.5)
     name = "acknowledged-records-lost"
-    assert [run.verdict(criteria=Criteria(allowed=[(name, each)])).exit_code for each in (None, "mail", "app")] == [0, 0, 1]
-    (finding,) = json.loads(report_json(report_of(run.verdict(criteria=Criteria(allowed=[(name, "mail")])))))["findings"]
+    assert [run.verdict(criteria=Criteria(allowed=[Allowance(name, each)])).exit_code for each in (None, "mail", "app")] == [0, 0, 1]
+    (finding,) = json.loads(report_json(report_of(run.verdict(criteria=Criteria(allowed=[Allowance(name, "mail")])))))["findings"]
     assert (finding["client_id"], finding["instance"], finding["allowed"]) == ("mail", 2, True)
 
 
 def test_report_explains_why_a_client_id_does_not_allow_a_finding_of_the_application() -> None:
-    verdict = working().verdict(Ending(verify_failure="It failed."), Criteria(allowed=[("verify-failed", "app")]))
+    verdict = working().verdict(Ending(verify_failure="It failed."), Criteria(allowed=[Allowance("verify-failed", "app")]))
     assert verdict.exit_code == 1
     assert "Use --allow verify-failed." in dict(report_of(verdict).details(verdict.findings[0]))["Not allowed"]
 

@@ -85,7 +85,7 @@ def test_corrected_service_passes(tmp_path: Path) -> None:
     assert max(each["without_leader_s"] for each in clients["checkout"]["stalls"]) > 0
     report = report_of(tmp_path)
     assert all(fault["recovery_s"] is not None for fault in report["faults"] if fault["kind"].startswith("kill"))
-    assert any("a topic without leaders" in text for text in report["not_tested"]), "--time has ended the round early"
+    assert any("leadership/offline-topic" in text for text in report["not_tested"]), "--time has ended the round early"
 
 
 @pytest.mark.cluster
@@ -193,6 +193,13 @@ def test_interrupted_run_leaves_no_process_and_no_data(tmp_path: Path, number: s
         (["--run", "true", "--input-topic", "a", "--input-template", "{}"], "must contain {id}"),
         (["--run", "true", "--advertise", "0.0.0.0"], "clients cannot connect to 0.0.0.0"),
         (["--run", "true", "--faults", "kill-instance i2"], "there is no such instance"),
+        (["--run", "true", "--shard", "3/2"], "An example is 2/4"),
+        (["--run", "true", "--budget", "3 weeks"], "no positive duration"),
+        (["--run", "true", "--skip", ""], "one is empty"),
+        (["--run", "true", "--allow", "input-lost@"], "after the @"),
+        (["--run", "true", "--jobs", "2", "--port", "9092"], "each job needs its own ports"),
+        (["--run", "true", "--jobs", "2", "--faults", "kill"], "need trials"),
+        (["--run", "docker run x", "--jobs", "2", "--container", "x"], "must contain {job}"),
         (["--faults", "kill-instance"], "works only with `raftkafka chaos --run`"),
     ],
 )

@@ -54,7 +54,7 @@ def test_short_plan_has_only_the_faults_that_overlap_the_one_before_the_error() 
 
 
 def test_held_fault_is_held_again_instead_of_lasting_as_long_as_it_did() -> None:
-    held = Trial(steps=[step_of("pause leader", Random(1), duration_s=3.5)], purpose="", duration=Duration.UNTIL_RECOVERED)
+    held = Trial(name="pause", steps=[step_of("pause leader", Random(1), duration_s=3.5)], purpose="", duration=Duration.UNTIL_RECOVERED)
     faults = planned_faults([record("pause leader:orders:1", 10, 420)], [(9, held)])
     assert lines_of(faults) == ["trial until-recovered", "0 ms +3500 pause leader:orders:1"]
     steps = parse_plan(plan_text(faults), runtime=Runtime.APPLICATION)

@@ -1,0 +1,141 @@
+"""Estimates what each trial costs and finds, and derives from that its place in the order and its shard. No estimate ends a wait."""
+
+from __future__ import annotations
+
+import math
+import zlib
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from jepsen_like.application import thresholds
+from jepsen_like.application.faults.trials import INSTANCE_GROUP, Trial
+from jepsen_like.application.measurements import Measurements
+from jepsen_like.application.observations import Observations
+from jepsen_like.application.selection import REPETITION_MARK
+from raftkafka.cluster.faults.plans import plan_length_s
+
+
+class Usual(NamedTuple):
+    """How long a trial takes for a quick service, and how many known bugs it shows. docs/internals/chaos-runs.md has the method."""
+
+    seconds: float
+    bug_count: int
+
+
+USUAL = {
+    "instance/pause": Usual(8, 1),
+    "leadership/pause-broker": Usual(60, 0),
+    "instance/outage": Usual(4, 3),
+    "leadership/rolling-restart": Usual(13, 0),
+    "leadership/change-port": Usual(12, 1),
+    "leadership/offline-topic": Usual(12, 1),
+    "leadership/offline-partition": Usual(11, 0),
+    "leadership/kill-leader-undetected": Usual(10, 0),
+    "leadership/kill-group-coordinator-undetected": Usual(10, 1),
+    "broker/kill-leader-with-lag": Usual(9, 2),
+    "leadership/flap-leaders": Usual(8, 1),
+    "leadership/flap-coordinators": Usual(8, 0),
+    "leadership/election-in-validation": Usual(8, 1),
+    "broker/kill-group-coordinator": Usual(7, 2),
+    "leadership/isolate-leader": Usual(7, 0),
+    "leadership/reassign": Usual(6, 0),
+    "leadership/stale-metadata": Usual(6, 0),
+    "leadership/incomplete-metadata": Usual(6, 1),
+    "instance/restart": Usual(6, 1),
+    "instance/kill-at-commit": Usual(5, 8),
+    "instance/kill-at-output": Usual(4, 1),
+    "instance/kill-at-random": Usual(4, 0),
+    "instance/kill-at-handler": Usual(4, 2),
+    "request/rejected-produce": Usual(4, 4),
+    "request/lost-produce-response": Usual(3, 3),
+    "leadership/kill-transaction-coordinator-undetected": Usual(10, 0),
+    "broker/kill-transaction-coordinator": Usual(7, 1),
+    "instance/kill-at-transaction": Usual(4, 0),
+    "request/abort-at-produce": Usual(3, 3),
+    "request/abort-at-commit": Usual(3, 1),
+    "instance/kill-at-fetch": Usual(4, 0),
+    "leadership/truncate-and-regrow": Usual(15, 1),
+    "leadership/restart-follower": Usual(9, 1),
+    "leadership/reassign-follower": Usual(8, 0),
+}
+"""The shards take these rows in turn. The trials that most services get come first, sorted by their time, so that the shards are even."""
+_OVERHEAD_S = 4.0
+"""What any other trial takes in addition to the durations of its faults."""
+_ENDING_S = 10.0
+"""What a quick service needs from the last trial to the report."""
+
+
+def expected_s(trial: Trial, seen: Observations) -> float:
+    """Returns how long a trial will probably take for this application."""
+    measured = seen.measured
+    seconds = _usual(trial).seconds + (measured.output_delay_s or 0.0)
+    commit_interval_s = measured.commit_interval_s or 0.0
+    if commit_interval_s <= thresholds.RARE_COMMITS_S or trial.needs_commits:
+        seconds += commit_interval_s / 2
+    for step in (*trial.steps, *trial.meanwhile):
+        fault = step.fault
+        if fault.requests.at in ("commit", "output", "transaction"):
+            seconds += commit_interval_s
+        match fault.kind:
+            case "kill-instance" | "restart-instance":
+                seconds += measured.start_s
+            case "kill-instance-in-outage":
+                seconds += measured.start_s + max((fault.amount or 0) / 1000, commit_interval_s)
+            case "pause-instance":
+                timeout_s = max((session.timeout_s for session in seen.sessions.values()), default=0.0)
+                seconds += timeout_s if timeout_s < math.inf else thresholds.RETURN_TO_WORK_S
+    return seconds
+
+
+def ending_s(measured: Measurements) -> float:
+    """Returns how long a run that finds no error will probably take after its last trial."""
+    return _ENDING_S + (measured.output_delay_s or 0.0) + (measured.commit_interval_s or 0.0)
+
+
+def most_productive_first(trials: Iterable[Trial], seen: Observations) -> list[Trial]:
+    """Sorts the trials by the bugs that they find per second.
+
+    The essential ones come first, because a run cannot pass without them. Those that excuse an exit come last, because any other trial
+    would have to wait a minute after them.
+    """
+
+    def bugs_per_s(trial: Trial) -> float:
+        # The added bug stands for the unknown ones. A repetition finds only what the earlier ones have missed.
+        return (_usual(trial).bug_count + 1) / _repetition(trial) / expected_s(trial, seen)
+
+    return sorted(trials, key=lambda trial: (not trial.is_essential, trial.allows_exits, -bugs_per_s(trial)))
+
+
+def longest_first(trials: Iterable[Trial], seen: Observations) -> list[Trial]:
+    """Sorts the trials so that several jobs end at about the same time. Those of the instances stay in front, in their order."""
+
+    def place(trial: Trial) -> tuple[bool, float]:
+        return trial.allows_exits, -math.inf if trial.group == INSTANCE_GROUP else -expected_s(trial, seen)
+
+    return sorted(trials, key=place)
+
+
+def shard_of(trial: Trial, shard_count: int) -> int:
+    """Returns the shard of a trial. Only its name counts, because the shards may measure differently, and so plan different trials."""
+    key = _key(trial)
+    _, _, short_name = key.partition("/")
+    if key in USUAL:
+        row = list(USUAL).index(key)
+    else:
+        row = int(short_name) - 1 if trial.is_from_plan else zlib.crc32(key.encode())
+    return (row + _repetition(trial) - 1) % shard_count + 1
+
+
+def _usual(trial: Trial) -> Usual:
+    return USUAL.get(_key(trial)) or Usual(_OVERHEAD_S + plan_length_s(trial.steps), 0)
+
+
+def _key(trial: Trial) -> str:
+    """Returns the name without a topic and a repetition."""
+    first_name, _, _ = trial.name.partition(REPETITION_MARK)
+    return "/".join(first_name.split("/")[:2])
+
+
+def _repetition(trial: Trial) -> int:
+    _, _, number = trial.name.partition(REPETITION_MARK)
+    return int(number or 1)

@@ -1,0 +1,84 @@
+"""The result of each trial of a run."""
+
+from __future__ import annotations
+
+import enum
+from collections import Counter
+from collections.abc import Iterable, Sequence
+
+import attrs
+
+from jepsen_like.application.findings import Finding, counted
+from jepsen_like.application.observations import grouped
+
+
+class TrialOutcome(enum.Enum):
+    """What became of a trial. If several clusters report on one trial, the outcome that comes first here counts."""
+
+    FAILED = "failed"
+    ALLOWED = "allowed"
+    """The application did not recover, but the user has accepted that."""
+    RECOVERED = "recovered"
+    NOT_TESTED = "not-tested"
+    ELSEWHERE = "elsewhere"
+    """The trial belongs to another shard or job."""
+
+
+@attrs.frozen(kw_only=True)
+class TrialResult:
+    """`faults.trials.Trial` explains the first three fields."""
+
+    name: str
+    purpose: str
+    is_essential: bool
+    outcome: TrialOutcome
+    reason: str = ""
+    """Why it was not tested, or what did not resume. It follows the word "because"."""
+    recovery_s: float | None = None
+    errors: Sequence[str] = ()
+    """The names of the findings that began in it and fail the run."""
+    began_s: float | None = None
+    duration_s: float = 0.0
+
+    @property
+    def text(self) -> str:
+        if self.errors:
+            return f"failed: {', '.join(self.errors)}"
+        if self.outcome is TrialOutcome.RECOVERED:
+            return f"recovered after {self.recovery_s:.1f} s"
+        if self.outcome is TrialOutcome.NOT_TESTED:
+            return f"not tested, because {self.reason}"
+        return f"{self.outcome.value}: {self.reason}"
+
+
+def with_errors(result: TrialResult, errors: Iterable[Finding]) -> TrialResult:
+    """Returns the result as failed if one of the errors began in its trial. A loss often shows only at the end of the run."""
+    titles = []
+    for error in errors:
+        if any(fault is not None and fault.trial == result.name for fault, _ in error.faults):
+            titles.append(error.kind.title)
+    if not titles:
+        return result
+    return attrs.evolve(result, outcome=TrialOutcome.FAILED, errors=list(dict.fromkeys(titles)))
+
+
+def own_trials(results: Iterable[TrialResult]) -> list[TrialResult]:
+    """Returns the results without those of other shards and jobs."""
+    return [result for result in results if result.outcome is not TrialOutcome.ELSEWHERE]
+
+
+def totals_text(results: Sequence[TrialResult]) -> str:
+    """Returns, for example, `31 trials: 1 failed, 28 recovered, 2 not tested.`"""
+    counts = Counter(result.outcome for result in results)
+    parts = [f"{counts[outcome]} {outcome.value.replace('-', ' ')}" for outcome in TrialOutcome if counts[outcome]]
+    return f"{counted(len(results), 'trial')}: {', '.join(parts)}."
+
+
+def untested_trial_texts(results: Iterable[TrialResult]) -> list[str]:
+    """Returns a sentence for each reason why trials were not tested."""
+    untested = [result for result in results if result.outcome is TrialOutcome.NOT_TESTED]
+    texts = []
+    for reason, alike in grouped(untested, lambda result: result.reason).items():
+        names = ", ".join(result.name for result in alike)
+        texts.append(f"{counted(len(alike), 'trial')}, because {reason}: {names}.")
+    return texts

@@ -168,11 +168,11 @@ def test_command_of_a_short_plan_replaces_the_faults_of_any_file(tmp_path: Path,
     for options, expected in ((["--plan", str(tmp_path / "short.plan")], ["pause n2"]), (["--faults", "none"], [])):
         context = chaos.make_context("chaos", ["--config", str(tmp_path / "chaos.toml"), *options])
         check_application_options(context)
-        assert [str(step.fault) for step in fixed_plan(context)] == expected
+        assert [str(step.fault) for step in fixed_plan(context, seed=1)] == expected
 
 
 def test_command_with_a_line_break_can_be_pasted() -> None:
     text = "echo 'a\\b'\necho \x1bc"
-    line = printable(command_line(chaos.make_context("chaos", ["--run", text]), without=["--seed"]))
+    line = printable(command_line(chaos.make_context("chaos", ["--run", text]), seed=1, without=["--seed"]))
     printed = subprocess.run(["bash", "-c", f"printf %s {line.partition('--run ')[2]}"], capture_output=True, text=True, check=True)
     assert printed.stdout == text

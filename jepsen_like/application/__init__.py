@@ -8,7 +8,7 @@ Read in this order:
   - `processes` starts the user's commands, and kills, pauses and stops the instances.
   - `measuring` watches the application without faults, and `faults` then aims the faults with the `measurements`.
     `setup_problems` has what can go wrong before the first fault.
-  - `live` has what the run knows while it is in progress.
+  - `live` has what the run knows while it is in progress, and `window` says which observations it keeps.
 - `observations`: what the brokers saw. `capture_reader` builds it from their capture files, and `logs` says what is stored in the end.
   `activity` tells from it when the application worked, and `pipeline` adds where each id is.
   `open_transactions` tells for how long an ended process may have blocked the application.

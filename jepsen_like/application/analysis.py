@@ -5,13 +5,13 @@ A run fails if it has a finding that the criteria do not allow. Otherwise it pas
 
 from __future__ import annotations
 
-import math
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 
 import attrs
 
 from jepsen_like.application import kinds
+from jepsen_like.application.activity import since
 from jepsen_like.application.chart_data import marks_of, used_leaderships
 from jepsen_like.application.checks import progress, retries, transactions
 from jepsen_like.application.checks.client_bugs import with_remedies_for_hangs
@@ -41,7 +41,7 @@ from jepsen_like.application.diagnosis.causes import Diagnosis
 from jepsen_like.application.diagnosis.setup_advice import no_output_advice, with_advice
 from jepsen_like.application.findings import Finding, Incident, counted, counts_text, fault_before, findings_of
 from jepsen_like.application.logs import Logs
-from jepsen_like.application.observations import Observations, grouped
+from jepsen_like.application.observations import Observations, grouped, without_garbage_collection
 from jepsen_like.application.open_transactions import has_open_transaction
 from jepsen_like.application.pipeline import Traces
 from jepsen_like.application.setup_problems import Symptom
@@ -52,7 +52,8 @@ from jepsen_like.application.verdict import Criteria, Ending, Reason, Result, Ve
 
 def analyze(seen: Observations, ending: Ending, criteria: Criteria) -> Verdict:
     """Returns the verdict on a run."""
-    return _Analysis(seen, ending, criteria).verdict()
+    with without_garbage_collection():
+        return _Analysis(seen, ending, criteria).verdict()
 
 
 @attrs.frozen(kw_only=True)
@@ -82,7 +83,7 @@ class _Analysis:
 
         self._traces = Traces(seen, self._logs, ending.pipeline) if ending.pipeline else None
         self._comparison: Comparison | None = None
-        if self._traces is not None and self._traces.appearances:
+        if self._traces is not None and (self._traces.appearances or is_in_progress):
             self._comparison = compare(seen, self._traces)
         self._is_output_complete = self._comparison is not None and not self._comparison.missing
         self._state = self._final_state()
@@ -104,7 +105,7 @@ class _Analysis:
         self._incidents += producers.incidents
         self._incidents += check_stalls(seen, stalls, max_outage_s=self._criteria.max_outage_s)
         self._incidents += check_recoveries(seen, ending.recoveries)
-        self._check_requests()
+        self._check_requests(seen)
         self._doubts += ending.omitted(Reason.UNMET)
 
         setup_problem = ending.setup_problem
@@ -160,11 +161,14 @@ class _Analysis:
                 lost_ids = suspected_losses(seen, self._logs, traces, self._comparison)
                 self._incidents += diagnosis.losses(lost_ids)
             self._check_repeats_and_order(traces, self._comparison, diagnosis)
-        self._incidents += check_processes(seen)
+        # The old events of a window lack their neighbors, such as the retry of a failed batch. They show a state, but prove no mistake.
+        since_s = seen.complete_since_s
+        recent = attrs.evolve(seen, sends=since(seen.sends, since_s), commits=since(seen.commits, since_s))
+        self._incidents += check_processes(attrs.evolve(seen, processes=[each for each in seen.processes if each.until_s > since_s]))
         self._check_progress()
-        self._incidents += check_producers(seen, self._logs).incidents
+        self._incidents += check_producers(recent, self._logs).incidents
         self._incidents += check_recoveries(seen, self._ending.recoveries)
-        self._check_requests()
+        self._check_requests(recent)
         errors = [finding for finding in self._findings() if self._criteria.fails(finding)]
         has_losses = any(finding.kind.name == kinds.NEVER_FETCHED.name for finding in errors)
         return Suspected(findings=errors, lost_ids=lost_ids if has_losses else ())
@@ -200,15 +204,15 @@ class _Analysis:
     def _final_state(self) -> FinalState:
         seen = self._seen
         is_cut_short = bool(seen.gaps or self._ending.is_cut_short or self._ending.setup_problem)
-        is_fault_active = self._is_in_progress and seen.healed_s == math.inf
-        backlogs = [] if is_cut_short or is_fault_active else progress.backlogs(seen, self._logs)
+        # A run in progress asks only for the stuck work, and nothing is stuck until the cluster has been healthy for long enough.
+        is_too_early = self._is_in_progress and seen.end_s - seen.healed_s < progress.stuck_after_s(seen)
+        backlogs = [] if is_cut_short or is_too_early else progress.backlogs(seen, self._logs)
         if self._is_output_complete or self._ending.is_verified:
             backlogs = without_answered_by_output(seen, backlogs)
         stuck = [backlog for backlog in backlogs if not backlog.is_guess and progress.is_stuck(seen, backlog, seen.end_s)]
         slow = [backlog for backlog in backlogs if backlog not in stuck]
-        return FinalState(
-            is_cut_short=is_cut_short or self._is_in_progress, stuck=stuck, slow=slow, lags=progress.group_lags(seen, self._logs)
-        )
+        lags = [] if self._is_in_progress else progress.group_lags(seen, self._logs)
+        return FinalState(is_cut_short=is_cut_short or self._is_in_progress, stuck=stuck, slow=slow, lags=lags)
 
     # --- the outputs
 
@@ -302,9 +306,8 @@ class _Analysis:
             if lag.unfetched > last_records[lag.topic]:
                 yield f"The application exited before group {lag.group} had fetched {counted(lag.unfetched, 'record')} of {lag.topic}."
 
-    def _check_requests(self) -> None:
+    def _check_requests(self, seen: Observations) -> None:
         """Finds the mistakes that the requests alone reveal."""
-        seen = self._seen
         logs = self._logs
         pipeline = self._ending.pipeline
         # A complete output proves that records were sent again, and unlike the checks of the requests it does not need equal bytes.

@@ -6,25 +6,24 @@ import contextlib
 import heapq
 import math
 import mmap
+import os
 import threading
 from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 
 from jepsen_like.application.capture_reader import CaptureReader
-from jepsen_like.application.observations import Broker, Observations
+from jepsen_like.application.observations import Broker, Observations, without_garbage_collection
+from jepsen_like.application.window import Window
 from raftkafka.base.capture_file import SUFFIX, Entry, read_entries, size_of
 from raftkafka.base.disk import Buffer
 
 MAX_OTHER_BYTES = 64 << 20
+_MAX_COPIED_BYTES = 1 << 20
 
 
 def read_captures(directory: Path, instances: Mapping[str, int] | None = None, *, until_s: float = math.inf) -> Observations:
-    """Reads all capture files in a directory. They are mapped, and not copied. `CaptureReader` explains the arguments."""
-    files: dict[Broker, Buffer] = {}
-    for broker, path in _files(directory):
-        if path.stat().st_size:
-            with path.open("rb") as file:
-                files[broker] = memoryview(mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ))
+    """Reads all capture files in a directory. `CaptureReader` explains the arguments."""
+    files = {_broker_of(path): _read_from(path, 0) for path in directory.glob(f"*{SUFFIX}")}
     return decode_captures(files, instances, until_s=until_s)
 
 
@@ -33,15 +32,16 @@ def decode_captures(
 ) -> Observations:
     """Decodes the contents of capture files."""
     reader = CaptureReader(instances, until_s=until_s)
-    for broker, entry in _in_order(files):
-        reader.read(broker, entry)
+    with without_garbage_collection():
+        for broker, entry in _in_order(files):
+            reader.read(broker, entry)
     return reader.observations()
 
 
 class LiveCaptures:
     """Follows the capture files during a run. Any thread may use it.
 
-    To save memory, it keeps only the records in which the run looks for ids: the input, and those of `kept_topics`. It also keeps the first
+    To save memory, it keeps only the records in which the run looks for ids: the input, and those of `kept_topics`. It also keeps up to
     `MAX_OTHER_BYTES` of other records, so that a duplicate among them can be reported at once.
     """
 
@@ -51,6 +51,9 @@ class LiveCaptures:
         self._kept_topics = kept_topics
         self._reader = CaptureReader(instances)
         self._read_bytes: dict[Broker, int] = {}
+        self._known_names: set[str] = set()
+        self._growing: dict[Broker, Path] = {}
+        """The files that may have unread entries. Each start of a broker adds a file, and ends the previous one of its node."""
         self._other_bytes = 0
         self._lock = threading.RLock()
 
@@ -61,8 +64,7 @@ class LiveCaptures:
             seen = self._reader.observations()
             known_send_count = len(seen.sends)
             known_input_count = len(seen.inputs)
-            pieces = {broker: self._rest_of(broker, path) for broker, path in _files(self._directory) if not seen.gaps}
-            for broker, entry in _in_order(pieces):
+            for broker, entry in _in_order({} if seen.gaps else self._new_pieces()):
                 self._read_bytes[broker] += size_of(entry)
                 self._reader.read(broker, entry)
             # A batch is a view into the piece of its file, which a copy lets go.
@@ -74,22 +76,47 @@ class LiveCaptures:
                 send.batch = bytes(send.batch)
             yield self._reader.observations()
 
+    def narrow(self, window: Window) -> None:
+        """Drops the events that a window does not have."""
+        with self._lock:
+            seen = self._reader.observations()
+            window.apply_to(seen)
+            self._other_bytes = sum(len(send.batch) for send in seen.sends if send.partition.topic not in self._kept_topics)
+
     def forget(self) -> None:
-        """Drops what was read so far."""
+        """Drops what was read so far. The next call of `now` reads the files from their beginning."""
         with self._lock:
             self._reader = CaptureReader(self._instances)
             self._read_bytes.clear()
+            self._known_names.clear()
+            self._other_bytes = 0
 
-    def _rest_of(self, broker: Broker, path: Path) -> bytes:
-        with path.open("rb") as file:
-            file.seek(self._read_bytes.setdefault(broker, 0))
-            return file.read()
+    def _new_pieces(self) -> dict[Broker, Buffer]:
+        for name in set(os.listdir(self._directory)) - self._known_names:
+            self._known_names.add(name)
+            if name.endswith(SUFFIX):
+                path = self._directory / name
+                self._growing[_broker_of(path)] = path
+        pieces = {broker: _read_from(path, self._read_bytes.setdefault(broker, 0)) for broker, path in self._growing.items()}
+        latest = {broker.node_id: broker for broker in sorted(self._growing)}
+        self._growing = {broker: self._growing[broker] for broker in latest.values()}
+        return pieces
 
 
-def _files(directory: Path) -> Iterator[tuple[Broker, Path]]:
-    for path in directory.glob(f"*{SUFFIX}"):
-        node_id, started_ns = path.stem.split("-")
-        yield Broker(int(node_id), int(started_ns)), path
+def _broker_of(path: Path) -> Broker:
+    node_id, started_ns = path.stem.split("-")
+    return Broker(int(node_id), int(started_ns))
+
+
+def _read_from(path: Path, position: int) -> Buffer:
+    """Returns the rest of a file. A large rest is mapped, and not copied."""
+    size_bytes = path.stat().st_size - position
+    if not size_bytes:
+        return b""
+    with path.open("rb", buffering=0) as file:
+        if size_bytes <= _MAX_COPIED_BYTES:
+            return os.pread(file.fileno(), size_bytes, position)
+        return memoryview(mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ))[position:]
 
 
 def _in_order(files: Mapping[Broker, Buffer]) -> Iterator[tuple[Broker, Entry]]:

@@ -11,10 +11,12 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 from itertools import accumulate
+from operator import itemgetter
 
 from jepsen_like.application.observations import Commit, Leadership, Marker, Observations, Partition, Send, grouped
 
 OFFSETS_TOPIC = "__consumer_offsets"
+_START_OFFSET = itemgetter(1)
 
 
 class Outcome(enum.Enum):
@@ -28,11 +30,10 @@ class Outcome(enum.Enum):
     """Its transaction has not ended."""
 
 
-class Logs:
-    """The final state of all partitions and committed offsets."""
+class Outcomes:
+    """Tells what became of a single batch or transaction. Creating it reads only the leaderships and the markers."""
 
     def __init__(self, seen: Observations) -> None:
-        self._sends = seen.sends
         by_epoch = sorted(seen.leaderships, key=lambda leadership: leadership.epoch)
         self.leaderships = grouped(by_epoch, lambda leadership: leadership.partition)
         """The leaderships of each partition, in order of epoch."""
@@ -43,7 +44,56 @@ class Logs:
         offset_markers = [marker for marker in markers if marker.partition.topic == OFFSETS_TOPIC]
         self._offset_markers = grouped(offset_markers, lambda marker: marker.producer_id)
 
-        self.outcomes = {send: self._outcome(send) for send in (*seen.inputs, *seen.sends)}
+    def truncated_by(self, batch: Send | Marker) -> Leadership | None:
+        """Returns the first leader without an appended batch, unless the last leader has it."""
+        if batch.offset is None:
+            return None
+        first_without = None
+        for leadership in reversed(self.leaderships[batch.partition]):
+            if leadership.epoch <= batch.leader_epoch:
+                break
+            epoch = _epoch_at(leadership, batch.offset)
+            if epoch == batch.leader_epoch:
+                break
+            # Retention removes old epochs, and such a leader says nothing about the batch.
+            if epoch is not None:
+                first_without = leadership
+        return first_without
+
+    def marker_of(self, send: Send) -> Marker | None:
+        """Returns the end of the transaction that holds an appended batch."""
+        if send.offset is None or not send.header.is_transactional:
+            return None
+        markers = self._markers[send.partition, send.header.producer_id]
+        index = bisect_right(markers, send.offset, key=lambda marker: marker.offset)
+        return markers[index] if index < len(markers) else None
+
+    def outcome_of(self, send: Send) -> Outcome:
+        if send.offset is None:
+            return Outcome.NOT_APPENDED
+        if self.truncated_by(send) is not None:
+            return Outcome.TRUNCATED
+        if not send.header.is_transactional:
+            return Outcome.STORED
+        marker = self.marker_of(send)
+        if marker is None:
+            return Outcome.UNDECIDED
+        return Outcome.STORED if marker.is_commit else Outcome.ABORTED
+
+    def marker_of_commit(self, commit: Commit) -> Marker | None:
+        """Returns the end of the transaction that holds an offset commit."""
+        markers = self._offset_markers[commit.producer_id]
+        index = bisect_right(markers, commit.at_s, key=lambda marker: marker.at_s)
+        return markers[index] if index < len(markers) else None
+
+
+class Logs(Outcomes):
+    """The final state of all partitions and committed offsets."""
+
+    def __init__(self, seen: Observations) -> None:
+        super().__init__(seen)
+        self._sends = seen.sends
+        self.outcomes = {send: self.outcome_of(send) for send in (*seen.inputs, *seen.sends)}
         stored = [send for send in self.outcomes if self.is_stored(send)]
         stored.sort(key=lambda send: send.offset or 0)
         self.stored = grouped(stored, lambda send: send.partition)
@@ -76,42 +126,6 @@ class Logs:
     def offsets(self, partition: Partition) -> Offsets:
         """Returns the offsets of the records that a `read_committed` consumer finds in a partition."""
         return self._offsets.get(partition) or Offsets(())
-
-    def truncated_by(self, batch: Send | Marker) -> Leadership | None:
-        """Returns the first leader without an appended batch, unless the last leader has it."""
-        if batch.offset is None:
-            return None
-        first_without = None
-        for leadership in reversed(self.leaderships[batch.partition]):
-            if leadership.epoch <= batch.leader_epoch:
-                break
-            epoch = _epoch_at(leadership, batch.offset)
-            if epoch == batch.leader_epoch:
-                break
-            # Retention removes old epochs, and such a leader says nothing about the batch.
-            if epoch is not None:
-                first_without = leadership
-        return first_without
-
-    def marker_of(self, send: Send) -> Marker | None:
-        """Returns the end of the transaction that holds an appended batch."""
-        if send.offset is None or not send.header.is_transactional:
-            return None
-        markers = self._markers[send.partition, send.header.producer_id]
-        index = bisect_right(markers, send.offset, key=lambda marker: marker.offset)
-        return markers[index] if index < len(markers) else None
-
-    def _outcome(self, send: Send) -> Outcome:
-        if send.offset is None:
-            return Outcome.NOT_APPENDED
-        if self.truncated_by(send) is not None:
-            return Outcome.TRUNCATED
-        if not send.header.is_transactional:
-            return Outcome.STORED
-        marker = self.marker_of(send)
-        if marker is None:
-            return Outcome.UNDECIDED
-        return Outcome.STORED if marker.is_commit else Outcome.ABORTED
 
     def _repeats(self) -> Iterator[tuple[Send, Send]]:
         """Yields each batch that a broker acknowledged without appending it, and the appended batch with its sequence numbers."""
@@ -159,11 +173,8 @@ class Logs:
         if not commit.is_transactional:
             # A commit without a response took effect if the coordinator later returned its offset.
             return commit.has_response or (commit.group, commit.partition, commit.offset) in returned_offsets
-        if not commit.has_response:
-            return False
-        markers = self._offset_markers[commit.producer_id]
-        index = bisect_right(markers, commit.at_s, key=lambda marker: marker.at_s)
-        return index < len(markers) and markers[index].is_commit
+        marker = self.marker_of_commit(commit)
+        return commit.has_response and marker is not None and marker.is_commit
 
 
 class Offsets:
@@ -207,10 +218,8 @@ def merged(spans: Iterable[tuple[int, int]]) -> Sequence[tuple[int, int]]:
 
 def _epoch_at(leadership: Leadership, offset: int) -> int | None:
     """Returns the leader epoch at an offset of a leader's log, or None if its log no longer has an epoch that early."""
-    for epoch, start_offset in reversed(leadership.epochs):
-        if start_offset <= offset:
-            return epoch
-    return None
+    index = bisect_right(leadership.epochs, offset, key=_START_OFFSET)
+    return leadership.epochs[index - 1][0] if index else None
 
 
 def _contents(send: Send) -> list[tuple[object, object]]:

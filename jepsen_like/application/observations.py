@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import contextlib
 import enum
+import gc
 import math
 from collections import defaultdict
-from collections.abc import Callable, Hashable, Iterable, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from typing import NamedTuple, TypeVar
 
 import attrs
@@ -344,13 +345,16 @@ class Observations:
     """The topics in the application's Metadata requests, whether or not they exist."""
     gaps: list[str] = attrs.field(factory=list)
     """The reasons why the observations are incomplete."""
+    complete_since_s: float = -math.inf
+    forgotten_count: int = 0
+    """A run in progress has forgotten this many items from before `complete_since_s`. See `window`."""
 
     @property
     def item_count(self) -> int:
         """The number of observations that count towards the limit of a run."""
         batches = len(self.sends) + len(self.inputs) + len(self.markers)
         offsets = len(self.positions) + len(self.commits)
-        return len(self.requests) + len(self.rejections) + batches + offsets
+        return self.forgotten_count + len(self.requests) + len(self.rejections) + batches + offsets
 
     def when(self, at_s: float) -> str:
         """Returns a time as the reports show it: in seconds since the start of the application."""
@@ -387,6 +391,18 @@ def grouped(items: Iterable[T], key: Callable[[T], K]) -> defaultdict[K, list[T]
     for item in items:
         groups[key(item)].append(item)
     return groups
+
+
+@contextlib.contextmanager
+def without_garbage_collection() -> Iterator[None]:
+    """Speeds up a pass over a whole run. It makes millions of objects without cycles, which the collector would search again and again."""
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if was_enabled:
+            gc.enable()
 
 
 def error_name(code: int) -> str:

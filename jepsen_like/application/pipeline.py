@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping, Sequence
 
 import attrs
@@ -28,6 +29,8 @@ class Pipeline:
     command_readers: Sequence[OutputReader] = ()
     printed_s: Mapping[str, float] = attrs.field(factory=dict)
     """When an output command first printed each id, even if it does not print the id any more."""
+    since_s: float = -math.inf
+    """No batch from before this time contains one of the inputs."""
 
 
 class Traces:
@@ -39,9 +42,9 @@ class Traces:
         self.fed = {fed.id: fed for fed in pipeline.fed}
         self._logs = logs
         self._input_topics = TopicReader(self.finder)
-        self._input_topics.update(seen.inputs)
+        self._input_topics.update(send for send in seen.inputs if send.at_s >= pipeline.since_s)
         self._output_topics = TopicReader(self.finder, pipeline.outputs.topics)
-        self._output_topics.update(seen.sends)
+        self._output_topics.update(send for send in seen.sends if send.at_s >= pipeline.since_s)
         self.appearances = appearances_in([self._output_topics, *pipeline.command_readers], logs)
 
     def was_produced(self, record_id: str) -> bool:

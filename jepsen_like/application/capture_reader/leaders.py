@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from array import array
 from bisect import bisect_right
 from collections import defaultdict
 from itertools import pairwise
@@ -20,6 +21,7 @@ class Topics:
     def __init__(self) -> None:
         self._names: dict[bytes, str] = {}
         self._ids: dict[str, bytes] = {}
+        self._partitions: dict[tuple[str, int, bytes], Partition] = {}
 
     def add(self, name: str, topic_id: bytes) -> None:
         """Notes a topic. A name stands for the topic that was created last."""
@@ -30,12 +32,17 @@ class Topics:
     def partition(self, name: str, topic_id: bytes, number: int) -> Partition:
         """Returns a partition of the topic with this name or, if the name is empty, with this id."""
         if name:
-            return Partition(name, number, self._ids.get(name, b""))
+            return self._shared(name, number, self._ids.get(name, b""))
         return self.partition_by_id(topic_id, number)
 
     def partition_by_id(self, topic_id: bytes, number: int) -> Partition:
         topic_id = bytes(topic_id)
-        return Partition(self._names.get(topic_id, "(unknown topic)"), number, topic_id)
+        return self._shared(self._names.get(topic_id, "(unknown topic)"), number, topic_id)
+
+    def _shared(self, name: str, number: int, topic_id: bytes) -> Partition:
+        """Returns one object for all observations of a partition, which saves memory."""
+        key = (name, number, topic_id)
+        return self._partitions.get(key) or self._partitions.setdefault(key, Partition(*key))
 
 
 class LeaderReader:
@@ -45,11 +52,16 @@ class LeaderReader:
         self._seen = seen
         self._topics = topics
         self._current: dict[tuple[Broker, Partition], Leadership] = {}
-        self._serving_times_s: defaultdict[Broker, list[float]] = defaultdict(list)
+        self._serving_times_s: defaultdict[Broker, array[float]] = defaultdict(lambda: array("d"))
+        self._changed: set[Partition] = set()
+        """The partitions in which a leadership has begun or ended since the replaced ones were last ended."""
+        self._epoch_starts: dict[tuple[int, int], tuple[int, int]] = {}
+        """Each leadership lists all earlier epochs, so they share these pairs."""
 
     def read_leading(self, broker: Broker, entry: Entry) -> None:
         """Begins a leadership, and ends the broker's previous one of that partition."""
-        topic, topic_id, number, epoch, epochs, replicas = msgpack.unpackb(entry.payload)
+        topic, topic_id, number, epoch, epochs, replicas = msgpack.unpackb(entry.payload, use_list=False)
+        epochs = tuple(map(self._epoch_starts.setdefault, epochs, epochs))
         self._topics.add(topic, topic_id)
         partition = Partition(topic, number, topic_id)
         self._end(broker, partition, entry.at_s)
@@ -66,7 +78,11 @@ class LeaderReader:
 
     def end_replaced_leaderships(self) -> None:
         """Ends each replaced leadership when its broker last served. A killed, paused or isolated broker does not resign in time."""
-        for leaderships in grouped(self._seen.leaderships, lambda leadership: leadership.partition).values():
+        if not self._changed:
+            return
+        changed = [leadership for leadership in self._seen.leaderships if leadership.partition in self._changed]
+        self._changed.clear()
+        for leaderships in grouped(changed, lambda leadership: leadership.partition).values():
             leaderships.sort(key=lambda leadership: leadership.epoch)
             for old, new in pairwise(leaderships):
                 old.until_s = self._served_until_s(old, latest_s=min(old.until_s, new.at_s))
@@ -84,6 +100,7 @@ class LeaderReader:
         return latest_s if kept_serving else min(latest_s, last_served_s)
 
     def _end(self, broker: Broker, partition: Partition, at_s: float) -> None:
+        self._changed.add(partition)
         leadership = self._current.pop((broker, partition), None)
         if leadership is not None:
             leadership.until_s = at_s

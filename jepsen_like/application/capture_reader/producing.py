@@ -28,6 +28,8 @@ class ProduceReader:
         """The attempts that a broker has received, and may still append."""
         self._abandoned: defaultdict[tuple[Broker, Partition], deque[Send]] = defaultdict(lambda: deque(maxlen=_MAX_ABANDONED_ATTEMPTS))
         """The attempts whose connection has closed. The broker may still append one, such as a batch that waited for its transaction."""
+        self._partition_lists: dict[tuple[Partition, ...], tuple[Partition, ...]] = {}
+        """Requests for the same partitions share one tuple, which saves memory."""
 
     def read_request(self, pending: Pending) -> None:
         """Adds an attempt for each batch of a Produce request."""
@@ -50,7 +52,8 @@ class ProduceReader:
                 sends.append(send)
                 pending.sends[partition] = send
                 self._unappended[request.connection.broker, partition].append(send)
-        request.partitions = tuple(pending.sends)
+        partitions = tuple(pending.sends)
+        request.partitions = self._partition_lists.setdefault(partitions, partitions)
         pending.body = None  # With acks=0, the request stays pending until its connection closes.
 
     def read_response(self, pending: Pending, response: Any) -> None:

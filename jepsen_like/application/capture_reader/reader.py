@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import math
 from collections import defaultdict
 from collections.abc import Mapping
@@ -28,6 +27,8 @@ from raftkafka.protocol.registry import APIS
 NO_CLIENT_ID = "(no client id)"
 _WITHOUT_RESPONSE = (ApiKey.API_VERSIONS, ApiKey.METADATA, ApiKey.FIND_COORDINATOR)
 """The APIs whose responses the brokers do not record."""
+_COUNTED = frozenset({EntryKind.REQUEST, EntryKind.REJECTED})
+"""The entries after which the reader compares the number of items with the limit."""
 
 
 class CaptureReader:
@@ -55,9 +56,11 @@ class CaptureReader:
 
     def read(self, broker: Broker, entry: Entry) -> None:
         """Adds what one entry of a broker's file shows to the observations."""
-        with contextlib.suppress(DecodeError, CorruptRecord):
+        try:
             self._read_entry(broker, entry)
-        if entry.at_s < self._until_s and self._seen.item_count > thresholds.MAX_OBSERVATIONS:
+        except (DecodeError, CorruptRecord):
+            return
+        if entry.kind in _COUNTED and entry.at_s < self._until_s and self._seen.item_count > thresholds.MAX_OBSERVATIONS:
             self._until_s = entry.at_s
             self._seen.gaps.append(
                 f"The run passed the limit of {thresholds.MAX_OBSERVATIONS:,} requests, batches and offsets, so the rest of it was not "

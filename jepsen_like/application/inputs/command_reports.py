@@ -102,7 +102,7 @@ class ReportReader:
         self._sent_ids_by_made_id[made_id.lower()] = sent_id
         if self._ledger.is_accepted(sent_id):
             self._ledger.add(InputRecord(made_id))
-            self._ledger.accept(made_id, key=key)
+            self._ledger.accept(made_id, made_id=made_id, key=key)
         else:
             self._ledger.accept(sent_id, made_id=made_id, key=key)
 

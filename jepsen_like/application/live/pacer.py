@@ -44,9 +44,14 @@ class Pacer:
         return self._source.records_per_s is None and not self._source.records
 
     @property
+    def is_measuring(self) -> bool:
+        """Whether the number of inputs that are done still matters, which it does until the faults begin."""
+        return self._faults_began_s is None
+
+    @property
     def has_run_out(self) -> bool:
         """Whether a file has no more records for the faults."""
-        return self._limit is not None and len(self._feeder.ledger.all()) >= self._limit
+        return self._limit is not None and self._feeder.ledger.sent_count >= self._limit
 
     @property
     def is_running_low(self) -> bool:
@@ -61,7 +66,7 @@ class Pacer:
 
     def adjust(self, progress: Progress, *, behind_s: float = 0.0) -> None:
         """Sets the pace. `behind_s` is the age of the newest input that is in the output."""
-        if self._faults_began_s is None:
+        if self.is_measuring:
             self.meter.observe(progress, input_per_s=self.records_per_s)
             has_backlog = self.meter.is_draining
         else:

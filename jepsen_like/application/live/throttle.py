@@ -1,4 +1,4 @@
-"""Spaces out work that reads all observations, and that therefore takes longer as a run continues."""
+"""Spaces out repeated work, so that it takes only a small share of a core even if the application sends very many requests."""
 
 from __future__ import annotations
 

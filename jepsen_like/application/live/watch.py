@@ -12,8 +12,9 @@ import attrs
 from jepsen_like.application.capture_files import LiveCaptures
 from jepsen_like.application.checks.recoveries import Recovery
 from jepsen_like.application.measurements import Measurements
-from jepsen_like.application.observations import FaultSpan, Observations
+from jepsen_like.application.observations import FaultSpan, Observations, without_garbage_collection
 from jepsen_like.application.processes.instances import Instances
+from jepsen_like.application.window import Window
 from jepsen_like.chaos.reporting.progress import ProgressLine
 from raftkafka.base.printable import printable
 from raftkafka.cluster.waiting import poll_until
@@ -64,7 +65,7 @@ class Watch:
 
     @contextlib.contextmanager
     def now(self) -> Iterator[Observations]:
-        """Yields the observations so far. They do not change within the block."""
+        """Yields the observations so far, without the old ones that `narrow` has dropped. They do not change within the block."""
         with self._captures.now() as seen:
             yield self.completed(seen)
 
@@ -80,6 +81,19 @@ class Watch:
         seen.measured = course.measured
         seen.processes = self._instances.processes
         return seen
+
+    def narrow(self, window: Window) -> None:
+        """Drops the observations that a window does not have."""
+        self._captures.narrow(window)
+
+    def recall(self) -> None:
+        """Reads the dropped observations again, for a decision that can change the verdict."""
+        with self.now() as seen:
+            if seen.complete_since_s == -math.inf:
+                return
+        self._captures.forget()
+        with without_garbage_collection(), self.now():
+            pass
 
     def forget_captures(self) -> None:
         """Frees the live observations, which would double the memory that the analysis needs."""

@@ -45,6 +45,16 @@ class OutputReader(Protocol):
         """Returns what the output holds now. `logs` tells which of the application's batches the brokers have kept."""
 
 
+class Excerpt(NamedTuple):
+    """An `OutputReader` for some of the ids of an output that was read earlier."""
+
+    whole: Appearances
+    ids: Sequence[str]
+
+    def appearances(self, logs: Logs) -> Appearances:
+        return {record_id: self.whole[record_id] for record_id in self.ids if record_id in self.whole}
+
+
 def appearances_in(readers: Iterable[OutputReader], logs: Logs) -> Appearances:
     """Returns the appearances in all outputs together."""
     combined: dict[str, list[Appearance]] = {}

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import threading
 import time
+from collections import deque
 from collections.abc import Callable
 from pathlib import Path
 
 from jepsen_like.application.inputs.ids import IdFinder
 from jepsen_like.application.logs import Logs
-from jepsen_like.application.outputs.appearances import Appearance, Appearances, Position
+from jepsen_like.application.outputs.appearances import Appearances
+from jepsen_like.application.outputs.printout import Printout
 from jepsen_like.application.processes.command import Command
 from jepsen_like.application.thresholds import OUTPUT_COMMAND_TIMEOUT_S
 from raftkafka.cluster.threads import BackgroundThread
@@ -17,16 +19,18 @@ from raftkafka.cluster.threads import BackgroundThread
 MAX_OUTPUT_BYTES = 256 << 20
 MIN_PAUSE_S = 1.0
 PAUSE_PER_RUN_TIME = 4
-"""A slow command runs less often, so that it leaves most of the CPU time to the application."""
+"""While nothing waits for it, a slow command runs less often, so that it leaves most of the CPU time to the application."""
+MIN_INTERVAL_S = 0.5
+"""The time from one start of the command to the next while the run waits for its output."""
 
 
 class CommandReader:
     """Runs an output command again and again in a thread, because it may block for as long as a fault lasts. It is an `OutputReader`.
 
-    `start` starts the command with its standard output in a file.
+    `start` starts the command with its standard output in a file. The finder may learn an id `late_report_s` after it was printed.
     """
 
-    def __init__(self, name: str, start: Callable[[Path], Command], finder: IdFinder, file: Path) -> None:
+    def __init__(self, name: str, start: Callable[[Path], Command], finder: IdFinder, file: Path, *, late_report_s: float = 0.0) -> None:
         self.name = name
         self.failure: str | None = None
         """How the latest run of the command failed. Failures are normal while the application starts or is down."""
@@ -34,17 +38,32 @@ class CommandReader:
         """When each id was first printed, even if it has disappeared since."""
         self.read_s = 0.0
         """When the latest successful run of the command began."""
+        self.printout = Printout(name, self.first_seen_s)
+        """What the latest successful run of the command printed."""
         self._start = start
         self._finder = finder
         self._file = file
-        self._appearances: Appearances = {}
+        self._late_report_s = late_report_s
+        self._changes: deque[set[str]] = deque()
+        self._is_awaited = threading.Event()
         self._command: Command | None = None
         self._stopping = threading.Event()
         self._thread = BackgroundThread(self._follow, name="output-command")
 
     def appearances(self, logs: Logs) -> Appearances:
         """Returns what the latest successful run of the command printed."""
-        return self._appearances
+        return self.printout
+
+    def take_changed_ids(self) -> set[str]:
+        """Returns the ids whose lines may have changed since the previous call."""
+        ids = set()
+        while self._changes:
+            ids |= self._changes.popleft()
+        return ids
+
+    def hurry(self) -> None:
+        """Ends the pause before the next run of the command, because the run is waiting for its output."""
+        self._is_awaited.set()
 
     def follow(self) -> None:
         """Begins to run the command in the background."""
@@ -53,17 +72,19 @@ class CommandReader:
     def stop_following(self) -> None:
         """Ends the runs in the background, including one in progress."""
         self._stopping.set()
+        self.hurry()
         while self._thread.is_alive():
             if self._command is not None:
                 self._command.kill()
             self._thread.join(0.1)
 
-    def read(self) -> None:
+    def read(self, *, only_new_lines: bool = False) -> None:
         """Runs the command once, and keeps what it prints unless it fails."""
         began_s = time.time()
-        printed = self._run(self._finder)
+        printed = self._run(self._finder, self.printout if only_new_lines else None)
         if printed is not None:
-            self._appearances = printed
+            self.printout = printed
+            self._changes.append(printed.changed_ids)
             self.read_s = began_s
 
     def read_after_shutdown(self) -> None:
@@ -73,26 +94,26 @@ class CommandReader:
         """
         earlier_failure = self.failure
         printed = self._run(self._finder)
-        if printed is not None and printed.keys() >= self._appearances.keys():
-            self._appearances = printed
+        if printed is not None and printed.keys() >= self.printout.keys():
+            self.printout = printed
         else:
             self.failure = earlier_failure
 
     def stale_id(self, finder: IdFinder) -> str | None:
         """Returns one of the finder's ids that the command prints although the run has not fed any input yet."""
-        printed = self._run(finder) or {}
-        return next(iter(printed), None)
+        return next(iter(self._run(finder) or ()), None)
 
     def _follow(self) -> None:
-        while True:
+        while not self._stopping.is_set():
             began_s = time.monotonic()
-            self.read()
+            self.read(only_new_lines=True)
             run_time_s = time.monotonic() - began_s
-            pause_s = MIN_PAUSE_S if self.failure else max(MIN_PAUSE_S, PAUSE_PER_RUN_TIME * run_time_s)
-            if self._stopping.wait(pause_s):
-                return
+            self._is_awaited.clear()
+            if not self._stopping.wait(MIN_PAUSE_S if self.failure else MIN_INTERVAL_S - run_time_s) and not self.failure:
+                due_s = began_s + run_time_s + max(MIN_PAUSE_S, PAUSE_PER_RUN_TIME * run_time_s)
+                self._is_awaited.wait(due_s - time.monotonic())
 
-    def _run(self, finder: IdFinder) -> Appearances | None:
+    def _run(self, finder: IdFinder, previous: Printout | None = None) -> Printout | None:
         """Returns the ids that the command prints. If it fails, sets `failure` and returns None."""
         self._command = self._start(self._file)
         failure = self._command.complete(OUTPUT_COMMAND_TIMEOUT_S)
@@ -101,21 +122,14 @@ class CommandReader:
         was_cancelled = self._stopping.is_set() and threading.current_thread() is self._thread
         if not was_cancelled:
             self.failure = failure
-        return self._parse(finder) if failure is None else None
+        return self._parse(finder, previous) if failure is None else None
 
-    def _parse(self, finder: IdFinder) -> Appearances:
+    def _parse(self, finder: IdFinder, previous: Printout | None) -> Printout:
         now_s = time.time()
-        found: dict[str, list[Appearance]] = {}
-        with self._file.open("rb") as lines:
-            for number, line in enumerate(lines, 1):
-                for rank, (record_id, occurrences) in enumerate(finder.count(line).items()):
-                    appearance = Appearance(
-                        output=self.name,
-                        partition=None,
-                        position=Position(number, rank),
-                        occurrences=occurrences,
-                        content=hash(line.strip()),
-                        at_s=self.first_seen_s.setdefault(record_id, now_s),
-                    )
-                    found.setdefault(record_id, []).append(appearance)
-        return found
+        if previous is None:
+            previous = Printout(self.name, self.first_seen_s)
+        with self._file.open("rb") as file:
+            printout = previous.followed_by(file.readlines(), finder, now_s=now_s, late_report_s=self._late_report_s)
+        for record_id in printout.changed_ids:
+            self.first_seen_s.setdefault(record_id, now_s)
+        return printout

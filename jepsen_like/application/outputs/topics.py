@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import math
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Sequence
+from itertools import takewhile
 from typing import NamedTuple
 
 from jepsen_like.application.inputs.ids import IdFinder
-from jepsen_like.application.logs import Logs
+from jepsen_like.application.logs import Logs, Outcome, Outcomes
 from jepsen_like.application.observations import Send
 from jepsen_like.application.outputs.appearances import Appearance, Appearances, Position
 
@@ -44,30 +44,20 @@ class TopicReader:
     def __init__(self, finder: IdFinder, topics: Collection[str] | None = None) -> None:
         self._finder = finder
         self._topics = topics
-        self._settled_count = 0
-        self._settled: dict[str, list[SentRecord]] = {}
-        self._recent: dict[str, list[SentRecord]] = {}
+        self._records: dict[str, list[SentRecord]] = {}
 
-    def update(self, sends: Sequence[Send], *, settled_s: float = math.inf) -> None:
-        """Searches the batches that were added to `sends` since the last call.
+    def update(self, sends: Iterable[Send]) -> None:
+        """Searches further batches."""
+        for send in sends:
+            self._search(send)
 
-        Batches after `settled_s` are searched again in the next call, because an input command may still report an id that they contain.
-        """
-        while self._settled_count < len(sends) and sends[self._settled_count].at_s <= settled_s:
-            self._search(sends[self._settled_count], into=self._settled)
-            self._settled_count += 1
-        self._recent = {}
-        for send in sends[self._settled_count :]:
-            self._search(send, into=self._recent)
-
-    def ids(self) -> Iterator[str]:
-        """Yields each id that any of the batches contains."""
-        yield from self._settled
-        yield from (record_id for record_id in self._recent if record_id not in self._settled)
+    def ids(self) -> Collection[str]:
+        """Returns the ids that any of the batches contains."""
+        return self._records.keys()
 
     def sent(self, record_id: str) -> list[SentRecord]:
         """Returns every attempt to produce a record with the id, in order of time."""
-        return [*self._settled.get(record_id, ()), *self._recent.get(record_id, ())]
+        return list(self._records.get(record_id, ()))
 
     def stored(self, record_id: str, logs: Logs) -> list[SentRecord]:
         """Returns the records with the id that a `read_committed` consumer would get."""
@@ -80,13 +70,72 @@ class TopicReader:
                 found[record_id] = [record.as_appearance() for record in records]
         return found
 
-    def _search(self, send: Send, *, into: dict[str, list[SentRecord]]) -> None:
+    def _search(self, send: Send, *, known_ids: Collection[str] = ()) -> set[str]:
+        """Adds the records of a batch for each id that is not known in it yet, and returns those ids."""
+        found: set[str] = set()
         if self._topics is not None and send.partition.topic not in self._topics:
-            return
+            return found
         for number, record in enumerate(send.records()):
             header_values = [value for _, value in record.headers]
             counts = self._finder.count(record.value, record.key, *header_values)
             # Headers are left out of the hash, because tracing gives every repeat new ones.
             content = hash((bytes(record.key or b""), bytes(record.value or b"")))
             for rank, (record_id, occurrences) in enumerate(counts.items()):
-                into.setdefault(record_id, []).append(SentRecord(send, number, rank, occurrences, content))
+                if record_id not in known_ids:
+                    found.add(record_id)
+                    self._records.setdefault(record_id, []).append(SentRecord(send, number, rank, occurrences, content))
+        return found
+
+
+class TopicFollower(TopicReader):
+    """Follows topics during a run, and tells which ids have changed."""
+
+    def __init__(self, finder: IdFinder, topics: Collection[str] | None = None) -> None:
+        super().__init__(finder, topics)
+        self._ids: dict[Send, set[str]] = {}
+        """The ids in each batch that is not forgotten."""
+        self._undecided: set[Send] = set()
+        """The batches that may still be appended, or whose transaction is open."""
+        self._stored: set[Send] = set()
+
+    def follow(self, sends: Sequence[Send]) -> None:
+        """Searches the batches that were added to `sends` since the last call."""
+        latest_first = list(takewhile(lambda send: send not in self._ids, reversed(sends)))
+        for send in reversed(latest_first):
+            self._ids[send] = self._search(send)
+            self._undecided.add(send)
+
+    def search_again(self, *, since_s: float) -> set[str]:
+        """Searches the batches since a time for the ids that an input command has reported late, and returns those ids."""
+        late_ids = set()
+        for send in reversed(list(takewhile(lambda send: send.at_s >= since_s, reversed(self._ids)))):
+            found = self._search(send, known_ids=self._ids[send])
+            self._ids[send] |= found
+            late_ids |= found
+        return late_ids
+
+    def decide(self, outcomes: Outcomes, *, has_new_leader: bool) -> set[str]:
+        """Notes which batches are stored, and returns the ids for which that has changed. A new leader may lack any batch."""
+        changed_ids = set()
+        for send in list(self._ids if has_new_leader else self._undecided):
+            outcome = outcomes.outcome_of(send)
+            if (outcome is Outcome.STORED) != (send in self._stored):
+                self._stored ^= {send}
+                changed_ids |= self._ids[send]
+            may_be_appended = outcome is Outcome.NOT_APPENDED and send.responded_s is None
+            if may_be_appended or outcome is Outcome.UNDECIDED:
+                self._undecided.add(send)
+            else:
+                self._undecided.discard(send)
+        return changed_ids
+
+    def appearances_of(self, record_id: str) -> list[Appearance]:
+        """Returns the records of an id that `decide` has found to be stored."""
+        return [record.as_appearance() for record in self._records.get(record_id, ()) if record.send in self._stored]
+
+    def forget_all_but(self, sends: Iterable[Send]) -> None:
+        """Forgets the other batches, and the ids that only those contain. A remaining id keeps all its records."""
+        self._ids = {send: self._ids[send] for send in sends if send in self._ids}
+        self._undecided &= self._ids.keys()
+        self._records = {record_id: self._records[record_id] for ids in self._ids.values() for record_id in ids}
+        self._stored &= {record.send for records in self._records.values() for record in records} | self._ids.keys()

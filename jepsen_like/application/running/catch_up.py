@@ -42,6 +42,9 @@ class CatchUp:
         self._application = application
         self._watch = watch
         self._flow = flow
+        watch.recall()  # The end of this wait can change the verdict, so it must not depend on what the run has forgotten.
+        if flow is not None:
+            flow.refresh()
         self._began_s = time.time()
         self._progress_s = self._began_s
         """When the application last worked off some of its input."""

@@ -38,6 +38,7 @@ class FailFast:
         self._watch = watch
         self._schedule = schedule
         self._suspicions = suspicions
+        suspicions.keeps_evidence = True
 
     @property
     def is_due(self) -> bool:
@@ -45,7 +46,6 @@ class FailFast:
 
     def run(self) -> None:
         """Returns when nothing is suspected, or when the suspicion has proved wrong. Raises `FailedFast` otherwise."""
-        self._suspicions.look()
         if not self.is_due:
             return
         self._schedule.note("--fail-fast: no further fault until the suspicion has been checked")
@@ -59,7 +59,7 @@ class FailFast:
             if left_s > 0:
                 self._watch.sleep(min(left_s, _POLL_S), doing=f"checking the suspicion for another {left_s:.0f} s at most")
             else:
-                self._suspicions.look()
+                self._suspicions.look_at_whole_run()
             count = self._open_count(first)
             if count < open_count:
                 progress_s = time.time()

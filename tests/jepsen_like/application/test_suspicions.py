@@ -90,7 +90,10 @@ class Scene:
     def current(self) -> Suspected:
         return self._suspected_at(self.now_s)
 
-    def look(self) -> None:
+    def recall(self) -> None:
+        pass
+
+    def look_at_whole_run(self) -> None:
         pass
 
     def sleep(self, seconds: float, *, doing: str) -> None:

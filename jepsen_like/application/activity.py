@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence
 from itertools import takewhile
 from typing import Protocol, TypeVar
@@ -12,6 +13,8 @@ from jepsen_like.application.thresholds import IDLE_S, RETURN_TO_WORK_S, STABLE_
 from raftkafka.protocol.api_keys import ApiKey
 
 DATA_KEYS = frozenset({ApiKey.PRODUCE, ApiKey.FETCH, ApiKey.SHARE_FETCH})
+_DISORDER_S = 1.0
+"""During a run, the event of one broker may be read a little after a later event of another."""
 
 
 class ClientEvent(Protocol):
@@ -31,6 +34,13 @@ def since(events: Sequence[E], begin_s: float) -> list[E]:
     """Returns the events after a time, in order. It reads only the end of the list, so a loop can call it often."""
     latest_first = list(takewhile(lambda event: event.at_s > begin_s, reversed(events)))
     return latest_first[::-1]
+
+
+def between(events: Sequence[E], begin_s: float, end_s: float) -> list[E]:
+    """Returns the events of a period, including both of its ends. It reads only that part of the list."""
+    first = bisect_left(events, begin_s - _DISORDER_S, key=lambda event: event.at_s)
+    end = bisect_right(events, end_s + _DISORDER_S, key=lambda event: event.at_s)
+    return [event for event in events[first:end] if begin_s <= event.at_s <= end_s]
 
 
 def instance_of(seen: Observations, event: ClientEvent) -> int:

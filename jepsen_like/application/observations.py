@@ -338,6 +338,8 @@ class Observations:
     """By group and member id."""
     transaction_timeouts_s: dict[str, float] = attrs.field(factory=dict)
     """The longest `transaction.timeout.ms` of each client."""
+    last_request_s: dict[Connection, float] = attrs.field(factory=dict)
+    """When each connection of the application was last used."""
     closed_s: dict[Connection, float] = attrs.field(factory=dict)
     """When connections were closed. Those of a killed broker are missing."""
     rejections: list[Rejection] = attrs.field(factory=list)
@@ -370,8 +372,10 @@ class Observations:
     def process_of(self, client: str, at_s: float) -> Process:
         """Returns the process in which a client ran at a time."""
         instance = self.identity(client).instance
-        started = (each for each in reversed(self.processes) if each.instance == instance and each.at_s <= at_s)
-        return next(started, _UNOBSERVED)
+        for process in reversed(self.processes):
+            if process.at_s <= at_s and process.instance == instance:
+                return process
+        return _UNOBSERVED
 
     def latest_processes(self) -> list[Process]:
         """Returns the latest process of each instance."""

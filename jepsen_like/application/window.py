@@ -47,6 +47,7 @@ class Window:
         seen.markers = self._markers(seen, outcomes)
         seen.leaderships = self._leaderships(seen.leaderships, outcomes)
         connections = {request.connection for request in seen.requests}
+        seen.last_request_s = {each: at_s for each, at_s in seen.last_request_s.items() if each in connections}
         seen.closed_s = {each: at_s for each, at_s in seen.closed_s.items() if at_s >= self.since_s or each in connections}
         seen.forgotten_count += item_count - seen.item_count
         seen.complete_since_s = self.since_s

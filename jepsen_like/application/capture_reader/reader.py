@@ -135,6 +135,7 @@ class CaptureReader:
         request = Request(client=client, connection=connection, api_key=header.api_key, at_s=entry.at_s)
         if not is_from_the_run:
             self._seen.requests.append(request)
+            self._seen.last_request_s[connection] = entry.at_s
         pending = Pending(request=request, header=header, body=body)
         self._note_settings(pending)
         self._read_request_body(pending)

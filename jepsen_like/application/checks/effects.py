@@ -8,7 +8,7 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Collection, Sequence
 
 from jepsen_like.application import thresholds
-from jepsen_like.application.activity import DATA_KEYS, moved_times
+from jepsen_like.application.activity import DATA_KEYS, between, moved_times
 from jepsen_like.application.observations import NORMAL_CODES, Connection, End, FaultSpan, Observations, Process, Request, grouped
 from raftkafka.faults.kinds import KINDS
 from raftkafka.protocol.api_keys import ApiKey
@@ -88,16 +88,18 @@ def has_outlived(seen: Observations, fault: FaultSpan) -> bool:
     That happens if the command is only a client, such as that of Docker, and the application is the child of a daemon.
     """
     for process in _processes_of(seen, fault):
-        own_requests = [request for request in seen.requests if request.connection.instance == process.instance]
         for paused_s, resumed_s in process.pauses:
             # A command that pauses a container takes a while, so only the second half of the pause counts.
             quiet_from_s = max(paused_s + thresholds.REQUEST_GAP_S, (paused_s + resumed_s) / 2)
-            if fault.at_s <= paused_s <= fault.until_s and _kept_sending(own_requests, quiet_from_s, resumed_s):
+            in_pause = _requests_of(seen, process, quiet_from_s, resumed_s)
+            if fault.at_s <= paused_s <= fault.until_s and _kept_sending(in_pause, quiet_from_s, resumed_s):
                 return True
         if _was_ended_by(process, fault):
             old_connections = _connections_of(seen, process)
-            on_old_connections = [request for request in own_requests if request.connection in old_connections]
-            if _kept_sending(on_old_connections, _successor_start_s(seen, process) + thresholds.REQUEST_GAP_S, math.inf):
+            gone_s = _successor_start_s(seen, process) + thresholds.REQUEST_GAP_S
+            last_used_s = max((seen.last_request_s.get(connection, math.inf) for connection in old_connections), default=-math.inf)
+            later = _requests_of(seen, process, gone_s, last_used_s)
+            if _kept_sending([request for request in later if request.connection in old_connections], gone_s, math.inf):
                 return True
     return False
 
@@ -128,11 +130,12 @@ def _was_ended_by(process: Process, fault: FaultSpan) -> bool:
 
 
 def _connections_of(seen: Observations, process: Process) -> set[Connection]:
-    return {
-        request.connection
-        for request in seen.requests
-        if request.connection.instance == process.instance and process.at_s <= request.at_s <= process.until_s
-    }
+    return {request.connection for request in _requests_of(seen, process, process.at_s, process.until_s)}
+
+
+def _requests_of(seen: Observations, process: Process, begin_s: float, end_s: float) -> list[Request]:
+    """Returns the requests of a process's instance in a period."""
+    return [request for request in between(seen.requests, begin_s, end_s) if request.connection.instance == process.instance]
 
 
 def _successor_start_s(seen: Observations, process: Process) -> float:

@@ -76,7 +76,8 @@ def compare(seen: Observations, traces: Traces) -> Comparison:
     repeated = []
     for record_id in traces.fed:
         appearances = traces.appearances.get(record_id, ())
-        if pipeline.expectation.is_exceeded_by(appearances, input_copies=_input_copies(traces, record_id)):
+        is_single = len(appearances) == 1 and appearances[0].occurrences == 1
+        if not is_single and pipeline.expectation.is_exceeded_by(appearances, input_copies=_input_copies(traces, record_id)):
             repeated.append(record_id)
 
     return Comparison(

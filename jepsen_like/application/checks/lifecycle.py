@@ -6,7 +6,7 @@ import signal
 from collections.abc import Iterator
 
 from jepsen_like.application import kinds
-from jepsen_like.application.activity import of_instance
+from jepsen_like.application.activity import between, of_instance
 from jepsen_like.application.findings import Incident, fault_before, fault_during
 from jepsen_like.application.observations import NORMAL_CODES, End, Observations, Process, Request, error_name
 from jepsen_like.application.thresholds import BEFORE_EXIT_S, EXIT_AFTER_OUTAGE_S, FENCED_S, GRACE_S
@@ -70,7 +70,7 @@ def _was_restarted_after_forced_abort(seen: Observations, process: Process) -> b
     """
     if not any(other.instance == process.instance and other.at_s > process.at_s for other in seen.processes):
         return False
-    sends = [send for send in of_instance(seen, process.instance, seen.sends) if process.at_s <= send.at_s <= process.until_s]
+    sends = of_instance(seen, process.instance, between(seen.sends, process.at_s, process.until_s))
     rejected = [send for send in sends if send.header.is_transactional and send.error == ErrorCode.UNKNOWN_SERVER_ERROR]
     if not rejected:
         return False
@@ -154,9 +154,8 @@ def _check_shutdown(seen: Observations, process: Process) -> Iterator[Incident]:
 
 def _last_failed_request(seen: Observations, process: Process) -> Request | None:
     """Returns the last request of a process that got an error shortly before the process ended."""
-    for request in reversed(seen.requests):
-        is_recent = process.until_s - BEFORE_EXIT_S < request.at_s <= process.until_s
-        if is_recent and request.connection.instance == process.instance and request.error not in NORMAL_CODES:
+    for request in reversed(between(seen.requests, process.until_s - BEFORE_EXIT_S, process.until_s)):
+        if request.connection.instance == process.instance and request.error not in NORMAL_CODES:
             return request
     return None
 

@@ -188,6 +188,8 @@ def _committed(logs: Logs, traces: Traces, ids: Sequence[str], *, before_s: floa
 def _pending_at_rest(logs: Logs, traces: Traces, comparison: Comparison) -> set[str]:
     """Returns the missing inputs that an idle application has neither committed nor passed over, such as a batch that is not full yet."""
     missing = set(comparison.missing)
+    if not missing:
+        return set()
     reached: dict[Partition, int] = committed_offsets(logs, before_s=math.inf)
     for record_id in comparison.required:
         records = traces.input_records(record_id)

@@ -6,6 +6,7 @@ left to `transactions`.
 
 from __future__ import annotations
 
+from collections import defaultdict, deque
 from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
@@ -153,7 +154,9 @@ class _AwaitedRetries:
 
     def __init__(self) -> None:
         self._by_key: dict[int, dict[int, _AwaitedRetry]] = {}
-        """By the hashes of the key and the value. The records of a key are in the order of their first attempts."""
+        """By the hashes of the key and the value."""
+        self._in_order: defaultdict[int, deque[_AwaitedRetry]] = defaultdict(deque)
+        """The records of each key that nothing has overtaken yet, in the order of their first attempts."""
         self._stored_sequences: set[object] = set()
         self._stored_without_response: set[_Content] = set()
 
@@ -175,7 +178,10 @@ class _AwaitedRetries:
         for record in failed.records():
             if record.key is not None and _content_of(record) not in self._stored_without_response:
                 by_value = self._by_key.setdefault(hash(record.key), {})
-                by_value.setdefault(hash(record.value), _AwaitedRetry(attempt=failed))
+                if hash(record.value) not in by_value:
+                    awaited = _AwaitedRetry(attempt=failed)
+                    by_value[hash(record.value)] = awaited
+                    self._in_order[hash(record.key)].append(awaited)
 
     def note_stored(self, record: Record, send: Send) -> _AwaitedRetry | None:
         """Notes that a stored record has overtaken the earlier ones of its key. Returns its own failed attempt, if it had one."""
@@ -183,11 +189,10 @@ class _AwaitedRetries:
         if record.key is None or key_hash not in self._by_key:
             return None
         by_value = self._by_key[key_hash]
-        for awaited_hash, awaited in by_value.items():
-            if awaited_hash == value_hash:
-                break
-            if awaited.overtaken_by is None:
-                awaited.overtaken_by = send
+        in_order = self._in_order[key_hash]
+        if value_hash not in by_value or by_value[value_hash].overtaken_by is None:
+            while in_order and (earlier := in_order.popleft()) is not by_value.get(value_hash):
+                earlier.overtaken_by = send
         own = by_value.pop(value_hash, None)
         if not by_value:
             del self._by_key[key_hash]

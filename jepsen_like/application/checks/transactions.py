@@ -9,6 +9,7 @@ from itertools import pairwise
 import attrs
 
 from jepsen_like.application import kinds, thresholds
+from jepsen_like.application.activity import between
 from jepsen_like.application.checks.members import rebalance_times
 from jepsen_like.application.findings import Incident, described, fault_during
 from jepsen_like.application.logs import Logs, Offsets, merged
@@ -76,12 +77,13 @@ def check_aborted_input(seen: Observations, logs: Logs, *, except_topics: Collec
         sends = sends_by_producer[producer_id]
         input_topics = {commit.partition.topic for commit in commits}
         rewinds_s = [delivery.at_s for delivery in rewinds if delivery.partition.topic in input_topics]
+        stored_values = _StoredValues(logs, sends)
         for abort in _aborts(logs, sends, commits):
             if _may_have_rewound(seen, abort, rewinds_s=rewinds_s, rebalances_s=rebalances.get(abort.next_commit.group, [])):
                 continue
             if _has_same_offsets_again(abort, attempts=attempts_by_producer[producer_id], commits=commits):
                 continue
-            if not _has_same_output_again(logs, abort, sends):
+            if not stored_values.has_output_of(abort):
                 yield _skipped_input(seen, abort)
 
 
@@ -121,18 +123,26 @@ def _may_have_rewound(seen: Observations, abort: _Abort, *, rewinds_s: Sequence[
 
 def _has_same_offsets_again(abort: _Abort, *, attempts: Sequence[Commit], commits: Sequence[Commit]) -> bool:
     """Whether the next commit has all the offsets that the aborted transactions tried to commit, so that it repeats them."""
-    tried = {(attempt.partition, attempt.offset) for attempt in attempts if abort.begin_s <= attempt.at_s < abort.end_s}
-    committed = {(commit.partition, commit.offset) for commit in commits if commit.at_s == abort.end_s}
+    in_abort = between(attempts, abort.begin_s, abort.end_s)
+    tried = {(attempt.partition, attempt.offset) for attempt in in_abort if attempt.at_s < abort.end_s}
+    committed = {(commit.partition, commit.offset) for commit in between(commits, abort.end_s, abort.end_s)}
     return bool(tried) and tried <= committed
 
 
-def _has_same_output_again(logs: Logs, abort: _Abort, sends: Sequence[Send]) -> bool:
-    """Whether the producer later stored any of the values that it had lost."""
-    lost_values: set[int] = set()
-    for send in abort.sends:
-        lost_values |= _value_hashes(send)
-    stored_later = (send for send in sends if send.at_s > abort.begin_s and logs.is_stored(send))
-    return any(lost_values & _value_hashes(send) for send in stored_later)
+class _StoredValues:
+    """When one producer last stored each value. It decodes each batch at most once, and only when an abort needs that."""
+
+    def __init__(self, logs: Logs, sends: Sequence[Send]) -> None:
+        self._undecoded = [send for send in sends if logs.is_stored(send)]
+        self._stored_s: dict[int, float] = {}
+
+    def has_output_of(self, abort: _Abort) -> bool:
+        """Whether the producer later stored any of the values that it had lost."""
+        while self._undecoded and self._undecoded[-1].at_s > abort.begin_s:
+            stored = self._undecoded.pop()
+            for value in _value_hashes(stored):
+                self._stored_s.setdefault(value, stored.at_s)
+        return any(self._stored_s.get(value, abort.begin_s) > abort.begin_s for send in abort.sends for value in _value_hashes(send))
 
 
 def _value_hashes(send: Send) -> set[int]:

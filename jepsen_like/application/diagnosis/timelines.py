@@ -12,7 +12,7 @@ import attrs
 from jepsen_like.application.findings import Timeline
 from jepsen_like.application.inputs.ledger import FedInput
 from jepsen_like.application.logs import Logs
-from jepsen_like.application.observations import Commit, Delivery, Observations, Process, Send, error_name, grouped
+from jepsen_like.application.observations import Commit, Delivery, Observations, Partition, Process, Send, error_name, grouped
 from jepsen_like.application.outputs.topics import SentRecord
 from jepsen_like.application.pipeline import Traces
 
@@ -20,6 +20,7 @@ AFTERWARDS_S = 10.0
 """How long after an input's last event a timeline still shows the end of the process that had the input."""
 MAX_EVENTS_OF_A_KIND = 4
 MAX_FAILED_ATTEMPTS = 2
+_BLOCK_OFFSETS = 64
 
 
 class Event(NamedTuple):
@@ -61,7 +62,7 @@ class Histories:
         self._logs = logs
         self._traces = traces
         self._deliveries = grouped(seen.deliveries, lambda delivery: delivery.partition)
-        self._deliveries_of_batch: dict[Send, list[Delivery]] = {}
+        self._blocks: dict[Partition, dict[int, list[Delivery]]] = {}
         self._commits = grouped(logs.commits, lambda commit: commit.partition)
         # A group may commit a lower offset later. The running maximum is sorted, so it can be searched.
         self._highest_offsets = {
@@ -109,16 +110,11 @@ class Histories:
         return min(max([last_event_s + AFTERWARDS_S, *fault_ends_s]), self._seen.end_s)
 
     def _deliveries_of(self, record: SentRecord) -> list[Delivery]:
-        send = record.send
-        if send not in self._deliveries_of_batch:  # Many inputs share a batch, and a run has thousands of deliveries.
-            start_offset = send.offset or 0
-            end_offset = start_offset + send.header.record_count
-            self._deliveries_of_batch[send] = [
-                delivery
-                for delivery in self._deliveries[send.partition]
-                if delivery.start_offset < end_offset and start_offset < delivery.end_offset
-            ]
-        return [delivery for delivery in self._deliveries_of_batch[send] if delivery.start_offset <= record.offset < delivery.end_offset]
+        partition = record.send.partition
+        if partition not in self._blocks:
+            self._blocks[partition] = _by_block(self._deliveries[partition])
+        nearby = self._blocks[partition].get(record.offset // _BLOCK_OFFSETS, ())
+        return [delivery for delivery in nearby if delivery.start_offset <= record.offset < delivery.end_offset]
 
     def _first_commit_after(self, record: SentRecord) -> Commit | None:
         partition = record.send.partition
@@ -187,6 +183,15 @@ class Histories:
         if send.error:
             return f"got {error_name(send.error)}"
         return "got no response" if send.has_failed else None
+
+
+def _by_block(deliveries: Sequence[Delivery]) -> dict[int, list[Delivery]]:
+    """Returns the deliveries that overlap each block of offsets, so that the search for one offset reads only a few."""
+    blocks: dict[int, list[Delivery]] = {}
+    for delivery in deliveries:
+        for block in range(delivery.start_offset // _BLOCK_OFFSETS, delivery.end_offset // _BLOCK_OFFSETS + 1):
+            blocks.setdefault(block, []).append(delivery)
+    return blocks
 
 
 def _process_events(process: Process) -> Iterator[Event]:

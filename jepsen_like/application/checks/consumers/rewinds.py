@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
-from itertools import pairwise
+from itertools import accumulate, pairwise
 
 from jepsen_like.application import kinds
 from jepsen_like.application.checks.consumers.history import GroupHistory
@@ -21,6 +21,7 @@ def redeliveries(seen: Observations, history: GroupHistory, rebalances_s: Sequen
         return
     began_s = history.resumes[0].at_s
     deliveries = [delivery for delivery in history.deliveries if delivery.at_s >= began_s]
+    highest_from = list(accumulate((delivery.end_offset for delivery in reversed(deliveries)), max))[::-1]
     for index, (before, after) in enumerate(pairwise(deliveries), start=1):
         if after.start_offset >= before.end_offset:
             continue
@@ -32,7 +33,7 @@ def redeliveries(seen: Observations, history: GroupHistory, rebalances_s: Sequen
         rebalance_s = _last_between(rebalances_s, after_s=earliest_s, until_s=resume.at_s)
         if rebalance_s is None or seen.has_instance_fault(before.at_s, after.at_s):
             continue
-        refetched_offset = max(delivery.end_offset for delivery in deliveries[index:])
+        refetched_offset = highest_from[index]
         count = history.log.count(after.start_offset, min(before.end_offset, refetched_offset))
         if not count:
             continue
@@ -77,7 +78,5 @@ def _last_between(times_s: Sequence[float], *, after_s: float, until_s: float) -
 
 def _was_set_by_a_tool(commits: Sequence[Commit], resume: Lookup) -> bool:
     """Whether the offset at which the group resumed was committed from outside the group."""
-    for commit in reversed(commits):
-        if commit.at_s <= resume.at_s:
-            return not commit.is_member and not commit.is_transactional
-    return False
+    index = bisect_right(commits, resume.at_s, key=lambda commit: commit.at_s)
+    return index > 0 and not commits[index - 1].is_member and not commits[index - 1].is_transactional

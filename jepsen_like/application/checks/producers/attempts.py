@@ -24,8 +24,8 @@ class Attempts:
             return False
         if send.responded_s is None or send.error:
             return True
-        met_a_fault = fault_during(self._faults, send.at_s, send.responded_s) is not None
-        return met_a_fault and self._has_left_the_connection(send, by_s=send.responded_s)
+        has_left = self._has_left_the_connection(send, by_s=send.responded_s)
+        return has_left and fault_during(self._faults, send.at_s, send.responded_s) is not None
 
     def may_be_retry(self, *, first: Send, second: Send) -> bool:
         """Whether the second attempt may repeat the first. A client retries after an error, or after it has given up on the connection."""

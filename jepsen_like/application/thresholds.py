@@ -145,9 +145,9 @@ STORM_FACTOR = 5
 
 # Reading the captures
 
-MAX_OBSERVATIONS = 500_000
-"""The limit for the requests, batches, fetch positions and committed offsets together. It bounds the memory of the analysis."""
-MAX_OBSERVATIONS_BEFORE_A_FAULT = MAX_OBSERVATIONS // 2
+MAX_OBSERVATIONS = 3_000_000
+"""The limit for the requests, batches, fetch positions and committed offsets together. It bounds the memory of the final analysis."""
+MAX_OBSERVATIONS_BEFORE_A_FAULT = MAX_OBSERVATIONS - 500_000
 """With more, the run begins no further leadership fault. The rest is for the current fault and for the end of the run."""
 LATE_MARKERS_S = 60.0
 """A coordinator writes the markers after it has responded, which may be this long after the application has exited."""

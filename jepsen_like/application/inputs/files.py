@@ -9,11 +9,12 @@ from typing import Any
 import attrs
 
 from jepsen_like.application.inputs.ids import VALID_ID, IdFinder
-from jepsen_like.application.inputs.settings import MAX_RECORDS, Input, InputRecord, InvalidInput, check_size, encoded
+from jepsen_like.application.inputs.settings import Input, InputRecord, InvalidInput, check_size, encoded
 from jepsen_like.application.inputs.templates import ID, PLACEHOLDER, TemplateChecker
 from raftkafka.base.text_files import UnreadableText, parse_json, read_text_file
 
 MAX_FILE_BYTES = 64 << 20
+MAX_FILE_RECORDS = 100_000
 
 
 def with_input_file(source: Input, path: Path, *, id_field: str, key_field: str | None) -> Input:
@@ -39,8 +40,8 @@ def _read_lines(path: Path) -> dict[int, str]:
     except UnreadableText as error:
         raise InvalidInput(f"it cannot be read: {error}.") from None
     lines = {number: line.strip() for number, line in enumerate(text.split("\n"), start=1) if line.strip()}
-    if not 0 < len(lines) <= MAX_RECORDS:
-        raise InvalidInput(f"it must have between 1 and {MAX_RECORDS:,} records, but it has {len(lines):,}.")
+    if not 0 < len(lines) <= MAX_FILE_RECORDS:
+        raise InvalidInput(f"it must have between 1 and {MAX_FILE_RECORDS:,} records, but it has {len(lines):,}.")
     return lines
 
 

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 import attrs
 
-MAX_RECORDS = 100_000
+MAX_RECORDS = 1_000_000
 """The most inputs of one run."""
 MAX_RECORD_BYTES = 900_000
 DEFAULT_VALUE_TEMPLATE = '{"id": "{id}", "key": "{key}"}'

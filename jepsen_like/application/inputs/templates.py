@@ -18,7 +18,9 @@ PLACEHOLDER = re.compile(r"\{(?:id|key|uuid|now|now_ms|now_s)\}")
 FIRST_ID = 900_000_001
 """A generated id is a valid string and a valid 32-bit integer. It is too long to be a count or an amount, and too short for a time."""
 ID_LENGTH = len(str(FIRST_ID))
-_ID_RANGES = 999
+_RANGE_SIZE = 100_000
+_ID_RANGES = 990
+"""A long run continues in the following ranges, and its last id must still have `ID_LENGTH` digits."""
 _KEYS = 12
 
 
@@ -30,7 +32,7 @@ def make_records(source: Input) -> Iterator[InputRecord]:
             yield record._replace(headers=_headers(source, placeholders))
         return
     # Each run uses another range, because a database may still have the ids of earlier runs.
-    first_id = FIRST_ID + MAX_RECORDS * random.SystemRandom().randrange(_ID_RANGES)
+    first_id = FIRST_ID + _RANGE_SIZE * random.SystemRandom().randrange(_ID_RANGES)
     for number in range(MAX_RECORDS):
         record_id = str(first_id + number)
         if source.command is not None:

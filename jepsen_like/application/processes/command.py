@@ -52,6 +52,8 @@ class Command:
         watch: Callable[[int], None] = lambda pid: None,
     ) -> None:
         self.started_s = time.time()
+        self._older_sessions = set(_sessions_by_pid().values())
+        """A process cannot join an existing session, so none of these has a process of the command."""
         with contextlib.ExitStack() as files:
             log_file = files.enter_context(log.open("ab"))
             self._log_start = log_file.tell()
@@ -149,10 +151,15 @@ class Command:
         self._scanned_s = time.monotonic()
         children: defaultdict[int, list[psutil.Process]] = defaultdict(list)
         unvisited = list(filter(is_alive, self._members))
-        for process in psutil.process_iter():
+        sessions = _sessions_by_pid()
+        self._older_sessions = self._older_sessions.intersection(sessions.values()) - {self._shell.pid}  # An id may be used again.
+        for pid, session in sessions.items():
+            if session in self._older_sessions:
+                continue
             with contextlib.suppress(psutil.Error, OSError):
+                process = psutil.Process(pid)
                 children[process.ppid()].append(process)
-                if os.getsid(process.pid) == self._shell.pid:
+                if session == self._shell.pid:
                     unvisited.append(process)
         while unvisited:
             process = unvisited.pop()
@@ -167,6 +174,15 @@ class Command:
             leads_a_group = os.getpgid(process.pid) == process.pid
             if leads_a_group and process.pid != self._shell.pid:
                 self._watch(process.pid)
+
+
+def _sessions_by_pid() -> dict[int, int]:
+    """Returns the session of every process. That is far faster than reading the parent of each."""
+    sessions = {}
+    for pid in psutil.pids():
+        with contextlib.suppress(OSError):
+            sessions[pid] = os.getsid(pid)
+    return sessions
 
 
 def shell_for(variable_names: Iterable[str]) -> str:

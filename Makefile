@@ -320,6 +320,7 @@ test-grader: $(VENV)/.dev ## test the projects' grader on designs, bugs and muta
 .PHONY: chaos-advice
 chaos-advice: $(VENV)/.dev ## try the reports' advice in each library and framework
 	@ADVICE_FRAMEWORKS=1 $(PY) -m pytest tests/advice
+	@ADVICE_FRAMEWORKS=1 ADVICE_PREVIOUS=1 $(PY) -m pytest tests/advice/test_trials.py
 
 chaos-examples: $(VENV)/.dev ## test chaos runs on the services in examples/ | SEED=1,2,3
 	@$(PY) -m tests.examples.suite $(call option,SEED,--seeds)

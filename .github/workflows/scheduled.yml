@@ -118,7 +118,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
-        if: matrix.target == 'chaos-clients' # The oldest versions of confluent-kafka run on Python 3.9.
+        if: matrix.target == 'chaos-clients' || matrix.target == 'chaos-advice' # Old versions of confluent-kafka run on Python 3.9.
         with:
           python-version: "3.9"
       - uses: actions/setup-python@v6

@@ -21,7 +21,7 @@ from raftkafka.cluster.waiting import TIMEOUT_S
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.testing import Cluster
 from tests.advice.diagnosis import describe_unfinished
-from tests.advice.programs import DRIVER_OF, LOG_FILE, RUN_TIMEOUT_S, Settings, run_driver
+from tests.advice.programs import DRIVER_OF, LOG_FILE, RUN_TIMEOUT_S, Driver, Settings, run_driver
 from tests.balancing import NO_BALANCING
 
 VALUES = ["0", "1", "2", "3", "4"]
@@ -167,9 +167,10 @@ class Bench:
 class Session:
     """Runs trials up to their checks. All drivers run at the same time, because they mostly wait for timeouts and backoffs."""
 
-    def __init__(self, trials: Mapping[tuple[str, str], Trial], directory: Path) -> None:
+    def __init__(self, trials: Mapping[tuple[str, str], Trial], directory: Path, drivers: Mapping[str, Driver] = DRIVER_OF) -> None:
         """`trials` has the trial for each library and remedy."""
         self._directory = directory
+        self._drivers = drivers
         captures = directory / "captures"
         captures.mkdir()
         self.benches = {(library, remedy): Bench(session=self, library=library, remedy=remedy) for library, remedy in trials}
@@ -202,4 +203,4 @@ class Session:
         fields = [{"name": job.name, "action": job.action, "settings": job.settings, "bootstrap": bootstrap} for job in jobs]
         directory = self.directory_of(library)
         directory.mkdir()
-        return run_driver(DRIVER_OF[library], fields, directory)
+        return run_driver(self._drivers[library], fields, directory)

@@ -31,6 +31,7 @@ _JVM_FLAGS = ("-Xmx768m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")
 
 Settings = Mapping[str, Sequence[str]]
 """The settings for each place."""
+Build = Callable[[Path, Path, Mapping[str, Settings]], list[str]]
 
 
 @attrs.frozen(kw_only=True)
@@ -38,7 +39,7 @@ class Driver:
     """The program for one library. `build` gets its source, a directory and the settings of each job, and returns its command."""
 
     source: str
-    build: Callable[[Path, Path, Mapping[str, Settings]], list[str]]
+    build: Build
     toolchain: str | None = None
     """The marker of its tests, which is also the program that it needs."""
     usual_settings: Settings = attrs.field(factory=dict)
@@ -87,7 +88,7 @@ def _kill_after_stacks(process: subprocess.Popen[bytes], directory: Path) -> Non
     os.truncate(log_path, size_bytes)
 
 
-def _build(command: Sequence[str | Path], directory: Path) -> None:
+def run_build_step(command: Sequence[str | Path], directory: Path) -> None:
     built = subprocess.run(command, cwd=directory, capture_output=True, text=True, timeout=BUILD_TIMEOUT_S)
     assert built.returncode == 0, built.stdout + built.stderr
 
@@ -98,29 +99,34 @@ def _python(source: Path, directory: Path, settings: Mapping[str, Settings]) -> 
 
 def _node(source: Path, directory: Path, settings: Mapping[str, Settings]) -> list[str]:
     shutil.copy(APPLICATIONS / "package.json", directory)
-    _build(["npm", "install", "--no-audit", "--ignore-scripts", "--prefer-offline"], directory)
+    run_build_step(["npm", "install", "--no-audit", "--ignore-scripts", "--prefer-offline"], directory)
     return ["node", shutil.copy(source, directory)]
 
 
 def _java(source: Path, directory: Path, settings: Mapping[str, Settings]) -> list[str]:
     logging = f"-Dlog4j2.configurationFile={kafka_home() / 'log4j2.properties'}"
-    return _compiled_java(source, directory, applications_class_path(), logging)
+    return compiled_java(source, directory, applications_class_path(), logging)
 
 
 def _spring(source: Path, directory: Path, settings: Mapping[str, Settings]) -> list[str]:
-    shutil.copy(DRIVERS / "spring-pom.xml", directory / "pom.xml")
+    copy_jars((DRIVERS / "spring-pom.xml").read_text(), directory)
+    return compiled_java(source, directory, "lib/*")
+
+
+def copy_jars(pom: str, directory: Path) -> None:
+    """Puts the dependencies of a Maven project into the folder `lib`."""
+    (directory / "pom.xml").write_text(pom)
     goal = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"
-    _build(["mvn", "--batch-mode", "--quiet", goal, "-DoutputDirectory=lib"], directory)
-    return _compiled_java(source, directory, "lib/*")
+    run_build_step(["mvn", "--batch-mode", "--quiet", goal, "-DoutputDirectory=lib"], directory)
 
 
-def _compiled_java(source: Path, directory: Path, class_path: str, *flags: str) -> list[str]:
+def compiled_java(source: Path, directory: Path, class_path: str, *flags: str) -> list[str]:
     compiler_flags = [f"-J{flag}" for flag in _JVM_FLAGS]
-    _build(["javac", *compiler_flags, "-proc:none", "-cp", class_path, "-d", "classes", source, DRIVERS / "Job.java"], directory)
+    run_build_step(["javac", *compiler_flags, "-proc:none", "-cp", class_path, "-d", "classes", source, DRIVERS / "Job.java"], directory)
     return ["java", *_JVM_FLAGS, *flags, "-cp", f"classes:{class_path}", source.stem]
 
 
-def _go(template: str, statement: str) -> Callable[[Path, Path, Mapping[str, Settings]], list[str]]:
+def _go(template: str, statement: str) -> Build:
     """Returns a build that generates settings.go. `template` has a placeholder for the cases of a switch, and `statement` for a setting."""
 
     def build(source: Path, directory: Path, settings: Mapping[str, Settings]) -> list[str]:
@@ -135,7 +141,7 @@ def _go(template: str, statement: str) -> Callable[[Path, Path, Mapping[str, Set
             cases += [f"_ = {option.removesuffix('()')}" for option in places.get("remove", ())]
         package = directory / source.parent.name
         (package / "settings.go").write_text(template % "\n".join(cases))
-        _build(["go", "build", "-buildvcs=false", "-o", "driver"], package)
+        run_build_step(["go", "build", "-buildvcs=false", "-o", "driver"], package)
         return [str(package / "driver")]
 
     return build

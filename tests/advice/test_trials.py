@@ -1,6 +1,7 @@
 """Runs the trial of each remedy in each library. Select some with `-k`, for example `-k "sarama and reset"`.
 
-The frameworks take the most CPU time, so they run only with ADVICE_FRAMEWORKS=1, which `make chaos-advice` sets.
+The frameworks take the most CPU time, so they run only with ADVICE_FRAMEWORKS=1, which `make chaos-advice` sets. That target then
+runs the trials again with ADVICE_PREVIOUS=1, which selects the previous major version of each library.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ import pytest
 
 from jepsen_like.application.libraries import REMEDIES, framework_of, libraries_of
 from tests.advice.bench import Session
+from tests.advice.previous_versions import PREVIOUS_DRIVER_OF
 from tests.advice.programs import DRIVER_OF
 from tests.advice.test_table import needs_trial
 from tests.advice.trials import TRIALS
@@ -21,11 +23,13 @@ pytestmark = [pytest.mark.cluster, pytest.mark.slow, pytest.mark.long]
 
 FRAMEWORKS = ("spring", "kafka-streams", "kafka-connect")
 SAMPLED_LIBRARY = "librdkafka"
+IS_PREVIOUS = os.environ.get("ADVICE_PREVIOUS") == "1"
+TRIED_DRIVERS = PREVIOUS_DRIVER_OF if IS_PREVIOUS else DRIVER_OF
 
 
 def cases() -> list[object]:
     found = []
-    for library, driver in DRIVER_OF.items():
+    for library, driver in TRIED_DRIVERS.items():
         if library in FRAMEWORKS and os.environ.get("ADVICE_FRAMEWORKS") != "1":
             continue
         marks = [getattr(pytest.mark, driver.toolchain)] if driver.toolchain else []
@@ -56,7 +60,7 @@ def session_of(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPath
             toolchain = DRIVER_OF[library].toolchain
             if needs_java(library) == with_java and (toolchain is None or shutil.which(toolchain)):
                 trials[library, remedy] = TRIALS[remedy]
-        return Session(trials, tmp_path_factory.mktemp("advice"))
+        return Session(trials, tmp_path_factory.mktemp("advice"), TRIED_DRIVERS)
 
     def session_of(library: str) -> Session:
         with_java = needs_java(library)

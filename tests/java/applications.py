@@ -44,7 +44,9 @@ def share_member(
 
 
 @contextmanager
-def connect_worker(bootstrap: str, directory: Path, port: int, settings: Mapping[str, object]) -> Iterator[subprocess.Popen[bytes]]:
+def connect_worker(
+    bootstrap: str, directory: Path, port: int, settings: Mapping[str, object], *, class_path: str = ""
+) -> Iterator[subprocess.Popen[bytes]]:
     """Runs a Connect worker with its REST API on `port`, and its output in `connect-PORT.log`."""
     properties = directory / f"connect-{port}.properties"
     given = {
@@ -61,7 +63,7 @@ def connect_worker(bootstrap: str, directory: Path, port: int, settings: Mapping
         **settings,
     }
     properties.write_text("".join(f"{key}={value}\n" for key, value in given.items()))
-    with _java([_CONNECT, str(properties)], directory / f"connect-{port}.log") as process:
+    with _java([_CONNECT, str(properties)], directory / f"connect-{port}.log", class_path) as process:
         yield process
 
 
@@ -77,9 +79,9 @@ def ask_connect(port: int, path: str, *, method: str = "GET", body: Any = None) 
 
 
 @contextmanager
-def _java(command: Sequence[str], log_path: Path) -> Iterator[subprocess.Popen[bytes]]:
+def _java(command: Sequence[str], log_path: Path, class_path: str = "") -> Iterator[subprocess.Popen[bytes]]:
     try:
-        class_path = applications_class_path()
+        class_path = class_path or applications_class_path()
     except KafkaUnavailable as error:
         pytest.skip(str(error))
     logging = f"-Dlog4j2.configurationFile={kafka_home() / 'log4j2.properties'}"

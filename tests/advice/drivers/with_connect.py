@@ -1,10 +1,12 @@
 """The driver of Kafka Connect. A job is a file connector: a sink if it only consumes, and otherwise a source.
 
-Jobs with settings for the worker share a second worker, because exactly-once support changes the producers of all sources.
+Jobs with settings for the worker share a second worker, because exactly-once support changes the producers of all sources. An optional
+argument is the class path of the workers.
 """
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable
 from contextlib import ExitStack, closing
 from pathlib import Path
@@ -86,7 +88,7 @@ def start_worker(stack: ExitStack, jobs: list[Job], directory: Path, port: int) 
     settings |= {f"{store}.storage.topic": f"{name}-{store}" for store in ("config", "offset", "status")}
     for job in jobs:
         settings |= job.properties("worker")
-    stack.enter_context(connect_worker(jobs[0].bootstrap, directory, port, settings))
+    stack.enter_context(connect_worker(jobs[0].bootstrap, directory, port, settings, class_path="".join(sys.argv[1:])))
 
 
 def main() -> None:

@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Protocol, TypeVar
 import attrs
 
 from raftkafka.cluster.faults.conditions import Conditions
+from raftkafka.cluster.faults.interference import Interference
 from raftkafka.cluster.faults.journal import Entry, Journal, RecordedFault, Undo
 from raftkafka.cluster.faults.targets import Target, find_target
 from raftkafka.cluster.layout import ClusterError, NodeLayout
@@ -61,6 +62,7 @@ class FaultRecord:
     """The step of an instance's work that it was aimed at in vain."""
     shortfall: str = ""
     """Why it has not tested what it is meant to test, as a clause."""
+    interferences: tuple[Interference, ...] = ()
     began_s: float = 0.0
     due_s: float | None = None
     """When the fault was told to end."""

@@ -21,6 +21,7 @@ import attrs
 from raftkafka.cluster.faults import leadership_faults, metadata_faults, network_faults, process_faults  # noqa: F401  (they register the actions)
 from raftkafka.cluster.faults.active_fault import ACTIONS, POLL_S, ActiveFault, FaultRecord
 from raftkafka.cluster.faults.conditions import CLIENTS, Conditions, combined
+from raftkafka.cluster.faults.interference import updated_interferences
 from raftkafka.cluster.faults.journal import Journal
 from raftkafka.cluster.faults.topic_restore import restore_topics
 from raftkafka.cluster.layout import ClusterError, NodeLayout
@@ -217,6 +218,7 @@ class Injector:
     def hold(self, fault: ActiveFault, conditions: Conditions) -> None:
         with self._lock:
             fault.conditions = conditions
+            fault.record.interferences = updated_interferences(fault.record.interferences, conditions, now_s=time.time())
             self._exempt(sorted(conditions.down), "paused")  # A pause ends with its process.
 
     def announced(self, fault: ActiveFault) -> None:

@@ -18,6 +18,7 @@ import attrs
 from jepsen_like.application.measurements import Measurements
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import CorruptRecord, ErrorCode
+from raftkafka.cluster.faults.interference import Interference
 from raftkafka.storage.record_batch import BatchHeader, Record, decode_records
 
 T = TypeVar("T")
@@ -288,6 +289,7 @@ class FaultSpan:
     at_s: float
     until_s: float
     nodes: tuple[int, ...] = ()
+    interferences: tuple[Interference, ...] = attrs.field(default=(), eq=False)
     instance: int | None = None
     """The instance that it killed, restarted or paused."""
     aim: str = ""

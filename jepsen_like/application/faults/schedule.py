@@ -257,6 +257,7 @@ def _span_of(record: FaultRecord, trial_name: str) -> FaultSpan:
         at_s=record.began_s,
         until_s=record.recovered_s or time.time(),
         nodes=record.nodes,
+        interferences=record.interferences,
         instance=record.instance,
         aim=MOMENTS[moment] if moment else "",
         missed=record.missed,

@@ -2,58 +2,61 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+import math
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
 
 from jepsen_like.application import thresholds
-from jepsen_like.application.checks.stalls.stall import LeaderChange, Stall, Wait, leader_changes, stall_of
-from jepsen_like.application.observations import Delivery, Leadership, MemberAction, Observations, Partition, Position, grouped
+from jepsen_like.application.checks.stalls.periods import Periods
+from jepsen_like.application.checks.stalls.stall import LeaderChange, Leaders, Stall, StallMeter, Wait
+from jepsen_like.application.observations import Delivery, MemberAction, Observations, Position, grouped
 
 
-def consumer_stalls(seen: Observations, leaderships: Mapping[Partition, Sequence[Leadership]]) -> Iterator[Stall]:
+def consumer_stalls(seen: Observations, meter: StallMeter) -> Iterator[Stall]:
     """Yields the stall of each consumer in each partition that it was reading when the leader changed."""
     departures = _Departures(seen)
     deliveries = grouped(seen.deliveries, lambda delivery: (delivery.client, delivery.partition))
     for (client, partition), positions in grouped(seen.positions, lambda position: (position.client, position.partition)).items():
-        own_leaderships = leaderships.get(partition, ())
-        for change in leader_changes(own_leaderships):
-            if not _was_reading(positions, change):
+        leaders = meter.leaders_of(partition)
+        fetches = Periods(positions, lambda position: (position.at_s, max(position.until_s, position.answered_s)))
+        attempts = grouped(positions, lambda position: position.connection.broker)
+        for change in leaders.changes:
+            if not _was_reading(fetches, change):
                 continue
             wait = Wait(
                 client=client,
                 change=change,
                 begin_s=change.old.until_s,
-                served_s=_served_s(change, own_leaderships, positions, deliveries[client, partition]),
-                attempts=[position for position in positions if position.at_s >= change.new.at_s],
+                served_s=_served_s(change, leaders, fetches, deliveries[client, partition]),
+                attempts=attempts,
             )
             if departures.explains(wait, own_last_fetch_s=positions[-1].at_s):
                 continue
-            stall = stall_of(seen, wait, own_leaderships)
+            stall = meter.stall_of(wait)
             if stall is not None:
                 yield stall
 
 
-def _was_reading(positions: Sequence[Position], change: LeaderChange) -> bool:
+def _was_reading(fetches: Periods[Position], change: LeaderChange) -> bool:
     """Whether a consumer fetched from the old leader until that stopped serving."""
     active_from_s = max(change.old.at_s, change.old.until_s - thresholds.REQUEST_GAP_S)
-    at_old_leader = (position for position in positions if position.connection.broker == change.old.broker)
-    return any(position.at_s <= change.new.at_s and position.until_s >= active_from_s for position in at_old_leader)
+    positions = fetches.overlapping(active_from_s, change.new.at_s)
+    return any(position.connection.broker == change.old.broker and position.until_s >= active_from_s for position in positions)
 
 
-def _served_s(
-    change: LeaderChange, leaderships: Sequence[Leadership], positions: Sequence[Position], deliveries: Sequence[Delivery]
-) -> float | None:
+def _served_s(change: LeaderChange, leaders: Leaders, fetches: Periods[Position], deliveries: Sequence[Delivery]) -> float | None:
     """Returns when a consumer was first served after a leader change, if ever.
 
     A fetch without a leader epoch may continue at a former leader. That counts once it gets records, or keeps succeeding without any.
     """
     changed_s = change.new.at_s
-    new_leaders = {leadership.broker for leadership in leaderships if leadership.epoch >= change.new.epoch}
-    times_s = [delivery.at_s for delivery in deliveries if delivery.at_s >= changed_s]
-    for position in positions:
+    index = bisect_left(deliveries, changed_s, key=lambda delivery: delivery.at_s)
+    times_s = [delivery.at_s for delivery in deliveries[index : index + 1]]
+    for position in fetches.overlapping(changed_s, min(times_s, default=math.inf)):
         if position.error:
             continue
         began_s = max(changed_s, position.at_s)
-        is_at_new_leader = position.at_s >= changed_s and position.connection.broker in new_leaders
+        is_at_new_leader = position.at_s >= changed_s and leaders.last_epochs.get(position.connection.broker, -1) >= change.new.epoch
         keeps_succeeding = position.answered_s >= began_s + thresholds.REQUEST_GAP_S
         if is_at_new_leader or keeps_succeeding:
             times_s.append(began_s)
@@ -66,7 +69,8 @@ class _Departures:
 
     def __init__(self, seen: Observations) -> None:
         self._end_s = seen.end_s
-        self._leaves = [event for event in seen.member_events if event.action is MemberAction.LEAVE]
+        leaves = [event for event in seen.member_events if event.action is MemberAction.LEAVE]
+        self._leaves = Periods(leaves, lambda leave: (leave.at_s, leave.at_s))
         self._last_request_s = {request.client: request.at_s for request in seen.requests}
         self._last_fetch_of_any_client_s = {position.partition: position.at_s for position in seen.positions}
 
@@ -84,4 +88,4 @@ class _Departures:
     def _has_left_its_group(self, wait: Wait) -> bool:
         from_s = wait.begin_s - thresholds.REQUEST_GAP_S
         until_s = self._end_s if wait.served_s is None else wait.served_s
-        return any(leave.client == wait.client and from_s <= leave.at_s <= until_s for leave in self._leaves)
+        return any(leave.client == wait.client for leave in self._leaves.overlapping(from_s, until_s))

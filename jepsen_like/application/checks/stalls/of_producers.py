@@ -3,53 +3,46 @@
 from __future__ import annotations
 
 import statistics
-from bisect import bisect_left
-from collections.abc import Iterator, Mapping, Sequence
+from bisect import bisect_right
+from collections.abc import Iterator, Sequence
 
 from jepsen_like.application import thresholds
-from jepsen_like.application.checks.stalls.stall import LeaderChange, Stall, Wait, leader_changes, stall_of
-from jepsen_like.application.observations import Leadership, Observations, Partition, Send, grouped
+from jepsen_like.application.checks.stalls.stall import LeaderChange, Stall, StallMeter, Wait
+from jepsen_like.application.observations import Observations, Send, grouped
 
 
-def producer_stalls(seen: Observations, leaderships: Mapping[Partition, Sequence[Leadership]]) -> Iterator[Stall]:
+def producer_stalls(seen: Observations, meter: StallMeter) -> Iterator[Stall]:
     """Yields the stall of each producer in each partition after each of its leader changes."""
     for (_, partition), sends in grouped(seen.sends, lambda send: (send.client, send.partition)).items():
-        own_leaderships = leaderships.get(partition, ())
-        usual_delay_s = _usual_delay_s(sends)
-        for change in leader_changes(own_leaderships):
-            wait = _wait_after(change, sends, usual_delay_s)
-            stall = None if wait is None else stall_of(seen, wait, own_leaderships)
-            if stall is not None:
+        for wait in _waits(meter.leaders_of(partition).changes, sends):
+            if (stall := meter.stall_of(wait)) is not None:
                 yield stall
 
 
-def _wait_after(change: LeaderChange, sends: Sequence[Send], usual_delay_s: float | None) -> Wait | None:
-    """Returns how a producer waited after a leader change, or None if it had not begun yet or sent nothing more."""
-    if sends[0].at_s > change.new.at_s:
-        return None
-    attempts = _attempts_after_the_old_leader(change, sends)
-    successes = (send for send in attempts if send.at_s >= change.new.at_s and _succeeded_s(send) is not None)
-    success = next(successes, None)
-    if success is None:
-        return None
-    wanted_s = min(_wanted_s(attempts[0], usual_delay_s), _wanted_s(success, usual_delay_s))
-    return Wait(
-        client=success.client,
-        change=change,
-        begin_s=max(change.old.until_s, wanted_s),
-        served_s=_succeeded_s(success),
-        attempts=attempts,
-    )
+def _waits(changes: Sequence[LeaderChange], sends: Sequence[Send]) -> Iterator[Wait]:
+    """Yields how a producer waited after each leader change, unless it had not begun yet or delivered nothing more."""
+    usual_delay_s = _usual_delay_s(sends)
+    successes = [send for send in sends if _succeeded_s(send) is not None]
+    attempts = grouped(sends, lambda send: send.connection.broker)
+    for change in changes:
+        index = bisect_right(successes, change.new.at_s, key=lambda send: send.at_s)
+        if sends[0].at_s > change.new.at_s or index == len(successes):
+            continue
+        success = successes[index]
+        wanted_s = min(_wanted_s(_first_attempt(change, sends), usual_delay_s), _wanted_s(success, usual_delay_s))
+        begin_s = max(change.old.until_s, wanted_s)
+        yield Wait(client=success.client, change=change, begin_s=begin_s, served_s=_succeeded_s(success), attempts=attempts)
 
 
-def _attempts_after_the_old_leader(change: LeaderChange, sends: Sequence[Send]) -> Sequence[Send]:
-    """Returns the attempts that follow the last one which the old leader completed."""
-    first_index = bisect_left(sends, change.old.at_s, key=lambda send: send.at_s)
-    for index in range(first_index, len(sends)):
-        succeeded_s = _succeeded_s(sends[index])
+def _first_attempt(change: LeaderChange, sends: Sequence[Send]) -> Send:
+    """Returns the attempt that follows the last one which the old leader completed. There must be an attempt after the change."""
+    index = bisect_right(sends, change.new.at_s, key=lambda send: send.at_s)
+    while index > 0 and sends[index - 1].at_s >= change.old.at_s:
+        succeeded_s = _succeeded_s(sends[index - 1])
         if succeeded_s is not None and succeeded_s <= change.new.at_s:
-            first_index = index + 1
-    return sends[first_index:]
+            break
+        index -= 1
+    return sends[index]
 
 
 def _succeeded_s(send: Send) -> float | None:

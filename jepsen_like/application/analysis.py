@@ -26,6 +26,7 @@ from jepsen_like.application.checks.losses import (
     dropped_without_faults,
     find_losses,
     has_finished,
+    overdue_after_s,
     suspected_losses,
     without_answered_by_output,
 )
@@ -39,8 +40,9 @@ from jepsen_like.application.client_sections import client_sections
 from jepsen_like.application.coverage import tested_texts, untested_texts
 from jepsen_like.application.diagnosis.causes import Diagnosis
 from jepsen_like.application.diagnosis.setup_advice import no_output_advice, with_advice
-from jepsen_like.application.findings import Finding, Incident, counted, counts_text, fault_before, findings_of
+from jepsen_like.application.findings import Finding, Incident, attributed, counted, counts_text, fault_before, findings_of
 from jepsen_like.application.logs import Logs
+from jepsen_like.application.merged_warnings import with_merged_warnings
 from jepsen_like.application.observations import Observations, grouped, without_garbage_collection
 from jepsen_like.application.open_transactions import has_open_transaction
 from jepsen_like.application.pipeline import Traces
@@ -112,7 +114,7 @@ class _Analysis:
         if setup_problem is not None:
             setup_problem = with_advice(setup_problem, seen, self._logs, self._traces, self._criteria)
             self._doubts.insert(0, setup_problem.summary)
-        findings = self._findings()
+        findings = with_merged_warnings(self._findings())
         if ending.has_failed_fast and not any(map(self._criteria.fails, findings)):
             self._doubts.insert(0, "--fail-fast ended the faults, but the final check did not confirm the suspicion. Run all faults.")
         clients = client_sections(seen, findings, stalls, producers.notes)
@@ -180,7 +182,7 @@ class _Analysis:
 
     def _findings(self) -> list[Finding]:
         findings = []
-        incidents = with_remedies_for_hangs(self._seen, self._incidents)
+        incidents = with_remedies_for_hangs(self._seen, attributed(self._incidents, self._seen.faults))
         for option, alike in grouped(incidents, self._allowance).items():
             for finding in findings_of(alike):
                 allowed_by = option
@@ -287,7 +289,15 @@ class _Analysis:
         seen = self._seen
         for backlog in self._state.stuck:
             fault = fault_before(seen.faults, backlog.since_s, backlog.since_s + 1)
-            self._incidents.append(Incident(kind=kinds.STOPPED_WORKING, client=backlog.client, fault=fault, example=backlog.text))
+            self._incidents.append(
+                Incident(
+                    kind=kinds.STOPPED_WORKING,
+                    client=backlog.client,
+                    fault=fault,
+                    at_s=backlog.since_s + overdue_after_s(seen),
+                    example=backlog.text,
+                )
+            )
         for backlog in self._state.slow:
             has_resumed = backlog.is_lag and backlog.since_s >= seen.healed_s
             if backlog.is_guess:

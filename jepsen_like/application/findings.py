@@ -27,18 +27,25 @@ class Incident:
     kind: Kind
     client: str | None
     fault: FaultSpan | None
+    """The fault that the check ties it to. If there is none, `attributed` decides by `at_s`."""
+    at_s: float | None = None
+    """A time by which it had certainly happened. It is None if the check could not have seen it before the end of the run."""
     example: str
     count: int = 1
     timeline: Timeline = ()
     sent_s: float | None = None
     """When the records that it concerns were sent."""
+    needs_no_fault: bool = False
+    only_follows_fault: bool = False
+    """Whether nothing but the order in time connects it with its fault. Only `attributed` sets these two fields."""
 
 
 @attrs.frozen(kw_only=True)
 class Finding:
     """All incidents of one kind and client.
 
-    `faults` holds the count for each fault after which incidents began, and None stands for no fault. The example belongs to the first.
+    `faults` holds the count for each fault after which incidents began, and the example belongs to the first. None stands for
+    the time before the first fault if the finding `needs_no_fault`, and for an unknown time otherwise.
     """
 
     kind: Kind
@@ -49,6 +56,10 @@ class Finding:
     timeline: Timeline = ()
     allowed_by: str = ""
     """The option that keeps this finding from failing the run, if any."""
+    needs_no_fault: bool = False
+    incidents: Sequence[Incident] = attrs.field(default=(), eq=False, repr=False)
+    related: Sequence[Finding] = ()
+    """The other warnings about the same events."""
 
     @property
     def label(self) -> str:
@@ -60,22 +71,41 @@ class Finding:
         return f"{counted(self.count, self.kind.unit)} {self.kind.summary}" if self.kind.unit else self.kind.summary
 
 
+def attributed(incidents: Iterable[Incident], faults: Sequence[FaultSpan]) -> Iterator[Incident]:
+    """Decides what a report says about the incidents that their checks have tied to no fault.
+
+    Only an incident before the first fault shows that no fault is needed, because the effects of a fault can outlast it by any time.
+    """
+    for incident in incidents:
+        if incident.fault is not None or (incident.at_s is None and faults):
+            yield incident
+        elif incident.at_s is not None and (earlier := fault_before(faults, incident.at_s)) is not None:
+            yield attrs.evolve(incident, fault=earlier, only_follows_fault=True)
+        else:
+            yield attrs.evolve(incident, needs_no_fault=True)
+
+
+def finding_of(incidents: Sequence[Incident]) -> Finding:
+    """Merges incidents of one kind and client. The example is the first incident."""
+    first = incidents[0]
+    counts_by_fault: Counter[FaultSpan | None] = Counter()
+    for incident in incidents:
+        counts_by_fault[incident.fault] += incident.count
+    return Finding(
+        kind=first.kind,
+        client=first.client,
+        count=counts_by_fault.total(),
+        faults=list(counts_by_fault.items()),
+        example=first.example,
+        timeline=first.timeline,
+        needs_no_fault=any(incident.needs_no_fault for incident in incidents),
+        incidents=incidents,
+    )
+
+
 def findings_of(incidents: Iterable[Incident]) -> list[Finding]:
-    """Merges incidents into findings, with errors first. The example is the first incident."""
-    findings = []
-    for (kind, client), alike in grouped(incidents, lambda incident: (incident.kind, incident.client)).items():
-        counts_by_fault: Counter[FaultSpan | None] = Counter()
-        for incident in alike:
-            counts_by_fault[incident.fault] += incident.count
-        finding = Finding(
-            kind=kind,
-            client=client,
-            count=counts_by_fault.total(),
-            faults=list(counts_by_fault.items()),
-            example=alike[0].example,
-            timeline=alike[0].timeline,
-        )
-        findings.append(finding)
+    """Merges incidents into findings, with errors first."""
+    findings = map(finding_of, grouped(incidents, lambda incident: (incident.kind, incident.client)).values())
     return sorted(findings, key=lambda finding: finding.kind.severity is Severity.WARNING)
 
 
@@ -108,14 +138,6 @@ def cause_of_retry(faults: Sequence[FaultSpan], begin_s: float, end_s: float, *,
     candidates = _prefer(candidates, lambda fault: node_id in fault.nodes)
     candidates = _prefer(candidates, lambda fault: KINDS[fault.kind].targets_clients)
     return candidates[0] if candidates else None
-
-
-def without_coincidences(incidents: Iterable[Incident]) -> Iterator[Incident]:
-    """Yields the incidents, but without their faults if their client also made the mistake while the cluster was healthy."""
-    for own_incidents in grouped(incidents, lambda incident: incident.client).values():
-        happens_without_faults = any(incident.fault is None for incident in own_incidents)
-        for incident in own_incidents:
-            yield attrs.evolve(incident, fault=None) if happens_without_faults else incident
 
 
 def _candidates(faults: Sequence[FaultSpan], begin_s: float, end_s: float) -> list[FaultSpan]:

@@ -7,7 +7,6 @@ import enum
 import attrs
 
 BACKLOG_TITLE = "input-backlog"
-_BEFORE_THE_FIRST_FAULT = "none is needed, because this happened before the first fault"
 
 
 class Severity(enum.Enum):
@@ -31,8 +30,6 @@ class Kind:
     summary: str
     advice: str
     remedy: str = ""
-    without_fault: str = "none was active at that time"
-    """What a report says in place of the fault."""
     is_backlog: bool = False
     """Whether the inputs are still in Kafka, where a restart would find them."""
 
@@ -53,7 +50,6 @@ def _lost(cause: str, summary: str, advice: str, remedy: str) -> Kind:
         summary=f"missing from the output, {summary}",
         advice=advice,
         remedy=remedy,
-        without_fault=_BEFORE_THE_FIRST_FAULT,
     )
 
 
@@ -65,7 +61,6 @@ def _repeated(cause: str, summary: str, advice: str, remedy: str = "") -> Kind:
         summary=f"repeated in the output, {summary}",
         advice=advice,
         remedy=remedy,
-        without_fault=_BEFORE_THE_FIRST_FAULT,
     )
 
 
@@ -222,7 +217,6 @@ INPUT_DUPLICATED = attrs.evolve(
     summary="repeated in the output, and also in the input",
     advice="Kafka cannot recognize a record that was sent twice deliberately. Store the ids of the processed records together with the "
     "output.",
-    without_fault="none was involved; the input had the record twice",
 )
 REORDERED = Kind(
     name="input-reordered",
@@ -231,15 +225,18 @@ REORDERED = Kind(
     summary="overtaken in the output by a later record of the same key",
     advice="Process the records of one key one after the other, and do not let a retry overtake.",
     remedy="keep-order",
-    without_fault=_BEFORE_THE_FIRST_FAULT,
 )
 SPREAD = attrs.evolve(
     REORDERED,
-    without_fault="none was involved; the key decides the partition",
     cause="other-partition",
     summary="written to another partition than earlier records of the same key",
     advice="Kafka keeps the order only within a partition. Give each output record the key of its input.",
     remedy="",
+)
+KEY_MOVED = attrs.evolve(
+    SPREAD,
+    advice="Kafka keeps the order only within a partition, and the producer sent records with equal keys to different partitions. Choose "
+    "the partition by a hash of the key over all partitions of the topic, including those that have no leader at the moment.",
 )
 
 # Producers
@@ -328,7 +325,6 @@ COMMIT_OUTSIDE_TRANSACTION = Kind(
     summary="outside the transaction that holds the output",
     advice="A crash between the transaction and the commit repeats or loses records. Send the offsets to the transaction.",
     remedy="offsets-in-transaction",
-    without_fault="none was active; the next crash can repeat or lose records",
 )
 ABORTED_DELIVERED = Kind(
     name="aborted-records-delivered",
@@ -347,7 +343,6 @@ COMMIT_SKIPS = Kind(
     advice="After a restart or a rebalance, the group continues at the committed offset and never reads the records before it. "
     "Commit the offset of the last processed record plus 1, or let the client library choose the offsets.",
     remedy="commit-next-offset",
-    without_fault="none was active; the next restart or rebalance can lose records",
 )
 COMMIT_TOO_LOW = Kind(
     name="commit-too-low",
@@ -355,7 +350,6 @@ COMMIT_TOO_LOW = Kind(
     summary="one below the next offset",
     advice="A committed offset names the next record to read. Commit the offset of the last processed record plus 1.",
     remedy="commit-next-offset",
-    without_fault="none was active; every restart or rebalance repeats a record",
 )
 REDELIVERED = Kind(
     name="redelivered-after-rebalance",
@@ -411,8 +405,9 @@ NO_RECOVERY = attrs.evolve(
     STOPPED_WORKING,
     cause="no-recovery",
     summary="the application did not recover from a fault",
-    advice="Every partition had a leader for longer than any default timeout of a client. Retry after errors, or exit so that a supervisor "
-    "restarts the process. If the application got no error, its client library may have a bug, so try the library's latest version.",
+    advice="Every partition had a leader throughout that wait. Retry after errors, or exit so that a supervisor restarts the process. "
+    "If the application got no error, its client library may be waiting for a periodic refresh of its metadata or connections, which "
+    "takes up to 10 minutes by default. The library may also have a bug, so try its latest version.",
 )
 CLIENT_HANG_ADVICE = (
     "librdkafka probably never returned from send_offsets_to_transaction() after the group coordinator had failed. raftkafka's "
@@ -434,7 +429,6 @@ CONNECTION_CLOSED = Kind(
     summary="closed by a broker",
     advice="A broker closes the connection of a request that it cannot read, and the client gets no error code. If a version is not "
     "supported, update the client library, or configure it for a later version of Kafka.",
-    without_fault="none was involved; the broker rejects such a request at any time",
 )
 SLOW_TO_NOTICE = Kind(
     name="slow-to-notice",
@@ -479,7 +473,6 @@ VERIFY_FAILED = Kind(
     name="verify-failed",
     summary="the --verify command failed",
     advice="verify.log has the command's output. The other findings may explain the failure.",
-    without_fault="unknown, because the command runs after all faults",
 )
 
 NAMES = tuple(dict.fromkeys(each.title for each in list(globals().values()) if isinstance(each, Kind)))

@@ -8,7 +8,6 @@ from pathlib import Path
 
 import attrs
 
-from jepsen_like.application import kinds
 from jepsen_like.application.faults.trials import Duration, Trial
 from jepsen_like.application.findings import Finding
 from jepsen_like.application.observations import FaultSpan, grouped
@@ -49,6 +48,8 @@ class Experiment:
     """Whether a try without faults has passed."""
     without_faults_s: int = WITHOUT_FAULTS_S
     """How long such a try ran."""
+    inconclusive: int = 0
+    """How many of the tries proved nothing, for example because they never reached their faults."""
 
 
 @attrs.frozen(kw_only=True)
@@ -77,11 +78,11 @@ def trial_with(fault: FaultSpan | None, faults: Faults) -> Faults:
 
 
 def faults_before(error: Finding, faults: Faults) -> Faults:
-    """Returns the faults after which an error's example began. The run cannot tell when the result of `--verify` went wrong."""
-    if error.kind.name == kinds.VERIFY_FAILED.name:
-        return faults
+    """Returns the faults after which an error's example began, or all faults if the run cannot tell when that was."""
+    if error.needs_no_fault:
+        return ()
     first_fault, _ = error.faults[0]
-    return trial_with(first_fault, faults)
+    return faults if first_fault is None else trial_with(first_fault, faults)
 
 
 def plan_text(faults: Faults) -> str:

@@ -24,6 +24,8 @@ COUNTED_TRIES = 3
 MAX_TRIES = 15
 """The limit for the search for one error."""
 MAX_OTHER_OCCURRENCES = 2
+MAX_INCONCLUSIVE_TRIES = 3
+"""A try that proved nothing is repeated, until a plan has had this many of them."""
 _STALLS = (kinds.STOPPED_WORKING.title, kinds.BACKLOG_TITLE)
 
 
@@ -77,20 +79,22 @@ class Shrinker:
             # An error that only needs time must get as much of it without faults, or the plan would get the credit.
             faults_s = _duration_of_faults_s(reproductions[0])
             self._without_faults_s = WITHOUT_FAULTS_S * max(1, math.ceil(faults_s / WITHOUT_FAULTS_S))
-            if not self._verdicts_of(error, ()):
+            while self._needs_try(error, (), wanted=1):
                 self._try(error, ())
             controls = self._verdicts_of(error, ())
-            has_passed_without_faults = all(verdict.result is Result.PASSED for verdict in controls)
+            has_passed_without_faults = bool(controls) and all(verdict.result is Result.PASSED for verdict in controls)
             if any(_shows(verdict, error) for verdict in controls):
                 smallest = ()
 
-        verdicts = self._verdicts_of(error, smallest)
-        while len(verdicts) < COUNTED_TRIES:
+        while self._needs_try(error, smallest, wanted=COUNTED_TRIES):
             self._try(error, smallest)
+        verdicts = self._verdicts_of(error, smallest)
+        tries = len(self._all_verdicts_of(error, smallest))
         experiment = Experiment(
             reproduced=sum(_shows(verdict, error) for verdict in verdicts),
-            tries=len(verdicts),
-            needs_faults=has_passed_without_faults,
+            tries=tries,
+            inconclusive=tries - len(verdicts),
+            needs_faults=has_passed_without_faults and not self._has_come_without_fault(error),
             without_faults_s=self._without_faults_s,
         )
         return smallest, experiment
@@ -98,7 +102,11 @@ class Shrinker:
     def _candidates(self, error: Finding) -> Iterator[Faults]:
         """Yields the plans in the order of their size."""
         short = faults_before(error, self._all_faults)
+        if error.faults[0][0] is None:
+            yield ()  # Nothing ties the error to a fault, and this try is the cheapest.
         yield short
+        if self._has_come_without_fault(error):
+            yield ()
         for fault, _ in error.faults[1 : 1 + MAX_OTHER_OCCURRENCES]:
             yield trial_with(fault, self._all_faults)
         earlier = self._all_faults[: self._all_faults.index(short[-1]) + 1] if short else self._all_faults
@@ -108,6 +116,9 @@ class Shrinker:
             count *= 2
             yield tuple(fault for trial in trials[-count:] for fault in trial)
         yield earlier
+
+    def _has_come_without_fault(self, error: Finding) -> bool:
+        return any(_shows_without_fault(verdict, error) for verdicts in self._verdicts.values() for verdict in verdicts)
 
     def _smaller(self, error: Finding, faults: Faults) -> Faults | None:
         """Returns a part of a plan that still reproduces the error. It removes halves, then quarters, and so on."""
@@ -121,9 +132,8 @@ class Shrinker:
         return None
 
     def _reproduces(self, error: Finding, faults: Faults, *, chances: int) -> bool:
-        verdicts = self._verdicts_of(error, faults)
-        while not any(_shows(verdict, error) for verdict in verdicts):
-            if len(verdicts) >= chances:
+        while not any(_shows(verdict, error) for verdict in self._verdicts_of(error, faults)):
+            if not self._needs_try(error, faults, wanted=chances):
                 return False
             if self._try_count >= self._last_allowed_try:
                 raise _OutOfTries
@@ -133,14 +143,22 @@ class Shrinker:
     def _try(self, error: Finding, faults: Faults) -> None:
         self._try_count += 1
         verdict = self._run_try(self._try_of(error, faults), self._try_count)
-        self._verdicts_of(error, faults).append(verdict)
+        self._all_verdicts_of(error, faults).append(verdict)
         outcome = "reproduced it" if _shows(verdict, error) else "did not reproduce it"
-        if verdict.result is Result.UNKNOWN:
-            outcome = f"proved nothing. {verdict.reason}"
+        if (reason := _why_inconclusive(verdict, error, faults)) is not None:
+            outcome = f"proved nothing. {reason}"
         what = repr(faults[0].text) if len(faults) == 1 else counted(len(faults), "fault")
         self._say(f"Try {self._try_count} for {error.kind.title}, with {what if faults else 'no fault'}: {outcome}")
 
+    def _needs_try(self, error: Finding, faults: Faults, *, wanted: int) -> bool:
+        conclusive = len(self._verdicts_of(error, faults))
+        return conclusive < wanted and len(self._all_verdicts_of(error, faults)) - conclusive < MAX_INCONCLUSIVE_TRIES
+
     def _verdicts_of(self, error: Finding, faults: Faults) -> list[Verdict]:
+        """Returns the tries of a plan that show whether it causes an error."""
+        return [verdict for verdict in self._all_verdicts_of(error, faults) if _why_inconclusive(verdict, error, faults) is None]
+
+    def _all_verdicts_of(self, error: Finding, faults: Faults) -> list[Verdict]:
         return self._verdicts.setdefault(self._try_of(error, faults), [])
 
     def _try_of(self, error: Finding, faults: Faults) -> Try:
@@ -151,6 +169,23 @@ def _duration_of_faults_s(verdict: Verdict) -> float:
     """Returns the time from the start of a try's first fault to the end of its last one."""
     first_s = min((fault.at_s for fault in verdict.faults), default=0.0)
     return max((fault.until_s for fault in verdict.faults), default=0.0) - first_s
+
+
+def _why_inconclusive(verdict: Verdict, error: Finding, faults: Faults) -> str | None:
+    """Returns why a try counts neither for nor against its plan, or None if it counts."""
+    if _shows(verdict, error):
+        return "The error came before the first fault." if faults and _shows_without_fault(verdict, error) else None
+    if verdict.result is Result.UNKNOWN:
+        return verdict.reason
+    if verdict.doubts:  # Without its other error, the try would have been unknown.
+        return verdict.doubts[0]
+    if faults and all(fault.missed for fault in verdict.faults):
+        return "It never reached the moment of its fault."
+    return None
+
+
+def _shows_without_fault(verdict: Verdict, error: Finding) -> bool:
+    return any(other.kind.title == error.kind.title and other.needs_no_fault for other in verdict.errors)
 
 
 def _shows(verdict: Verdict, error: Finding) -> bool:

@@ -63,12 +63,15 @@ SAME_MOMENT_S = 0.1
 FAILOVER_TIMEOUT_S = 120.0
 """The limit for the cluster to elect new leaders, or to move partitions for a fault. It is never held against the application."""
 RECOVERY_LIMIT_S = 420.0
-"""An application that has not resumed all its work after this long never will. The measured intervals are added to it.
+"""An application that has not resumed all its work after this long counts as stopped. The measured intervals are added to it.
 
-It exceeds the default timeouts of the supported libraries, of which the longest are 300 s: `max.poll.interval.ms`, librdkafka's
+It exceeds the timeouts that usually end a stall, whose defaults are at most 300 s: `max.poll.interval.ms`, librdkafka's
 `message.timeout.ms`, and the periodic refresh of the metadata in most libraries. Such a timeout may begin only when a request to a silent
 broker has timed out, so the limit has 120 s for that. A worker of Kafka Connect, for example, waits 40 s for a silent coordinator, and
 then starts its tasks after the 300 s of `scheduled.rebalance.max.delay.ms`.
+
+Some defaults are longer: sarama refreshes its metadata every 600 s, and Java, kafka-python and aiokafka close an idle connection after
+540 s. A client that only these would cure counts as stopped.
 """
 RESUMED_INPUT_COUNT = 12
 """This many consecutive inputs must be processed. The run's own inputs have as many keys, so they reach every partition that is in use."""

@@ -23,6 +23,7 @@ def check_connections(seen: Observations) -> Iterator[Incident]:
             kind=attrs.evolve(kinds.CONNECTION_CLOSED, summary=f"{kinds.CONNECTION_CLOSED.summary}: {first.reason}"),
             client=None,
             fault=None,
+            at_s=first.at_s,
             count=len(rejections),
             example=f"At {seen.when(first.at_s)}, node {first.node_id} closed a connection of the application for that reason.",
         )

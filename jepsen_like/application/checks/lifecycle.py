@@ -86,13 +86,14 @@ def _check_crash(seen: Observations, process: Process, exit_code: int) -> Iterat
         kind=kinds.CRASHED,
         client=None,
         fault=fault,
+        at_s=process.until_s,
         example=f"{_subject(seen, process)} {_exit_text(exit_code)}.{_last_error_text(seen, process)}{_output_text(process)}",
     )
     starts = [other for other in seen.processes if other.instance == process.instance]
     failure_count = sum(start.end is End.EXITED and not start.may_fail for start in starts)
     if process is starts[-1] and failure_count > 1:
         example = f"{_subject(seen, process)} had failed {failure_count} times, and the run ended."
-        yield Incident(kind=kinds.GAVE_UP, client=None, fault=fault, example=example)
+        yield Incident(kind=kinds.GAVE_UP, client=None, fault=fault, at_s=process.until_s, example=example)
 
 
 def _check_exit_in_outage(seen: Observations, process: Process) -> Iterator[Incident]:
@@ -123,7 +124,7 @@ def _check_successful_exit(seen: Observations, process: Process) -> Iterator[Inc
         return
     example = f"{_subject(seen, process)} exited with code 0 although its input continued."
     example += _last_error_text(seen, process) + _output_text(process)
-    yield Incident(kind=kinds.GAVE_UP, client=None, fault=fault, example=example)
+    yield Incident(kind=kinds.GAVE_UP, client=None, fault=fault, at_s=process.until_s, example=example)
 
 
 def _check_shutdown(seen: Observations, process: Process) -> Iterator[Incident]:

@@ -12,7 +12,7 @@ from itertools import pairwise
 import attrs
 
 from jepsen_like.application import kinds, thresholds
-from jepsen_like.application.findings import Incident, fault_during, without_coincidences
+from jepsen_like.application.findings import Incident, fault_during
 from jepsen_like.application.observations import MemberAction, MemberEvent, Observations, grouped
 
 
@@ -36,7 +36,7 @@ def check_members(seen: Observations) -> list[Incident]:
         memberships = _memberships(events)
         needless_rebalances = [*_replacements(seen, memberships), *_unchanged_generations(seen, events)]
         if len(needless_rebalances) >= thresholds.MIN_REBALANCES:
-            incidents.extend(without_coincidences(needless_rebalances))
+            incidents.extend(needless_rebalances)
         incidents.extend(_vanished_members(seen, memberships))
     return incidents
 
@@ -85,6 +85,7 @@ def _replacements(seen: Observations, memberships: Sequence[_Membership]) -> Ite
             kind=kinds.REBALANCES,
             client=new.first.client,
             fault=fault_during(seen.faults, old.last.at_s, new.first.at_s),
+            at_s=new.first.at_s,
             example=f"A member of group {new.first.group} {how} at {seen.when(old.last.at_s)}, and joined again or was replaced "
             f"at {seen.when(new.first.at_s)}.",
         )
@@ -116,6 +117,7 @@ def _unchanged_generations(seen: Observations, events: Sequence[MemberEvent]) ->
             kind=kinds.REBALANCES,
             client=first.client,
             fault=fault_during(seen.faults, before[-1].at_s, first.at_s),
+            at_s=first.at_s,
             example=f"At {seen.when(first.at_s)}, group {first.group} began generation {first.generation} with the same members.",
         )
 
@@ -144,6 +146,7 @@ def _vanished_members(seen: Observations, memberships: Sequence[_Membership]) ->
             kind=kinds.MEMBER_VANISHED,
             client=last.client,
             fault=fault,
+            at_s=closed_s,
             example=f"At {seen.when(closed_s)}, member {last.member} of group {last.group} closed its connection and never returned.",
         )
 

@@ -55,6 +55,7 @@ def check_dropped(seen: Observations, logs: Logs, *, except_topics: Collection[s
             kind=kinds.REJECTED_AND_DROPPED,
             client=send.client,
             fault=cause_of_retry(seen.faults, send.at_s, send.at_s, node_id=send.connection.broker.node_id),
+            at_s=send.responded_s or send.at_s + thresholds.REQUEST_GAP_S,
             count=len(records),
             example=f"At {seen.when(send.at_s)}, it sent a record for {send.partition}{described([first_record])}, "
             f"and {_failure(send)}. No later attempt has that record.",
@@ -204,6 +205,7 @@ def _reordered(seen: Observations, record: Record, *, failed: Send, overtaking: 
         kind=kinds.REORDERED_BY_RETRY,
         client=retry.client,
         fault=cause_of_retry(seen.faults, failed.at_s, retry.at_s, node_id=failed.connection.broker.node_id),
+        at_s=retry.at_s,
         example=f"At {seen.when(failed.at_s)}, it sent a record for {retry.partition}{described([record])}, and {_failure(failed)}. "
         f"A later record of that key was stored at {seen.when(overtaking.at_s)}, and the retry only at {seen.when(retry.at_s)}.",
     )

@@ -33,6 +33,7 @@ def check_storms(seen: Observations) -> Iterator[Incident]:
                 kind=kinds.RETRY_STORM,
                 client=client,
                 fault=fault_during(seen.faults, storm.at_s, storm.at_s + 1),
+                at_s=storm.at_s,
                 example=f"Within one second from {seen.when(storm.at_s)}, {storm.text}.",
             )
 

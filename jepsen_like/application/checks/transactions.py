@@ -36,6 +36,7 @@ def check_aborted_reads(seen: Observations, logs: Logs) -> Iterator[Incident]:
                 kind=kinds.ABORTED_DELIVERED,
                 client=client,
                 fault=fault_during(seen.faults, marker.at_s, marker.at_s),
+                at_s=marker.at_s,
                 count=count,
                 example=f"It fetched offset {send.offset} of {partition}{described(send.records())}, "
                 f"whose transaction was aborted at {seen.when(marker.at_s)}.",
@@ -156,6 +157,7 @@ def _skipped_input(seen: Observations, abort: _Abort) -> Incident:
         kind=kinds.ABORTED_INPUT_SKIPPED,
         client=first.client,
         fault=fault_during(seen.faults, abort.begin_s, abort.end_s),
+        at_s=commit.at_s,
         example=f"At {seen.when(first.at_s)}, it sent a record for {first.partition}{described(first.records())} in a transaction "
         f"that was aborted. It neither fetched the input again nor sent that record again, and at {seen.when(commit.at_s)} it committed "
         f"offset {commit.offset} of {commit.partition}.",
@@ -218,4 +220,4 @@ def _commit_outside(seen: Observations, commit: Commit, transactional_topics: Co
         f"At {seen.when(commit.at_s)}, it committed offset {commit.offset} of {commit.partition} for group {commit.group} with "
         f"an OffsetCommit request, although it writes to {', '.join(sorted(transactional_topics))} in transactions."
     )
-    return Incident(kind=kinds.COMMIT_OUTSIDE_TRANSACTION, client=commit.client, fault=None, example=example)
+    return Incident(kind=kinds.COMMIT_OUTSIDE_TRANSACTION, client=commit.client, fault=None, at_s=commit.at_s, example=example)

@@ -18,6 +18,7 @@ from jepsen_like.application.findings import Incident, counted, fault_before
 from jepsen_like.application.kinds import Kind
 from jepsen_like.application.logs import Logs, Outcome
 from jepsen_like.application.observations import FaultSpan, Observations, Process, Send, grouped
+from jepsen_like.application.outputs.appearances import Appearance
 from jepsen_like.application.outputs.topics import TopicReader
 from jepsen_like.application.pipeline import Traces
 
@@ -28,6 +29,8 @@ class Cause:
 
     kind: Kind
     fault: FaultSpan | None
+    at_s: float | None = None
+    """When a missing input was overdue. An input that is in the output had gone wrong when it was last written."""
 
 
 @attrs.frozen(kw_only=True)
@@ -56,9 +59,11 @@ class Diagnosis:
             for history in gap.inputs:
                 record_id = history.fed.id
                 if (send := parked.get(record_id)) is not None:
-                    cases.append(_Case(history=history, cause=Cause(kinds.PARKED, gap.fault), symptom=f"is only in {send.partition}"))
+                    cases.append(
+                        _Case(history=history, cause=Cause(kinds.PARKED, gap.fault, gap.overdue_s), symptom=f"is only in {send.partition}")
+                    )
                 else:
-                    cause = Cause(self._why_lost(history, gap), gap.fault)
+                    cause = Cause(self._why_lost(history, gap), gap.fault, gap.overdue_s)
                     cases.append(_Case(history=history, cause=cause, symptom=self._loss_text(record_id)))
         return self._incidents(cases)
 
@@ -66,7 +71,7 @@ class Diagnosis:
         cases = []
         for gap in self._gaps.of(ids):
             for history in gap.inputs:
-                cause = Cause(kinds.UNCOMMITTED_BACKLOG if history.deliveries else kinds.UNFETCHED_BACKLOG, gap.fault)
+                cause = Cause(kinds.UNCOMMITTED_BACKLOG if history.deliveries else kinds.UNFETCHED_BACKLOG, gap.fault, gap.overdue_s)
                 cases.append(_Case(history=history, cause=cause, symptom=self._loss_text(history.fed.id)))
         return self._incidents(cases)
 
@@ -84,7 +89,8 @@ class Diagnosis:
             place = disorder.place
             other_place = disorder.other_place
             if disorder.is_in_other_partition:
-                cause = Cause(kinds.SPREAD, None)
+                has_same_key = bool(_output_keys(history, place) & _output_keys(self._histories.of(disorder.other_id), other_place))
+                cause = self._cause(kinds.KEY_MOVED if has_same_key else kinds.SPREAD, _written_s(history, place))
                 symptom = f"is in {place.partition}, but the earlier id {disorder.other_id} is in {other_place.partition}"
             else:
                 unit = "line" if place.partition is None else "offset"
@@ -98,7 +104,7 @@ class Diagnosis:
         """Returns the incident for an output that has none of the inputs after the last fault, of which this is the first."""
         symptom = "is not in the output, and neither is any other input after the last fault"
         [gap] = [gap for gap in self._gaps.of(missing_ids) if any(history.fed.id == record_id for history in gap.inputs)]
-        cause = Cause(kinds.OUTPUT_STOPPED, gap.fault)
+        cause = Cause(kinds.OUTPUT_STOPPED, gap.fault, gap.overdue_s)
         return self._incidents([_Case(history=self._histories.of(record_id), cause=cause, symptom=symptom)])
 
     # --- missing inputs
@@ -237,6 +243,7 @@ class Diagnosis:
                     kind=kind,
                     client=None,
                     fault=case.cause.fault,
+                    at_s=case.cause.at_s or _last_written_s(case.history),
                     example=f"Id {fed.id}{key} {case.symptom}.",
                     timeline=self._histories.timeline(case.history) if case is of_kind[0] else (),
                     sent_s=case.history.fed_s,
@@ -259,6 +266,26 @@ def _parked_inputs(seen: Observations, logs: Logs, traces: Traces, ids: Sequence
         if len(in_topic) < len(traces.fed) / 2:
             parked.update({record_id: reader.stored(record_id, logs)[0].send for record_id in ids if record_id in in_topic})
     return parked
+
+
+def _output_keys(history: History, place: Appearance) -> set[bytes]:
+    """Returns the keys with which the application sent an input's output to a partition."""
+    keys = set()
+    for attempt in history.attempts:
+        if attempt.send.partition == place.partition and (records := attempt.send.records()):
+            key = records[attempt.number].key
+            if key is not None:
+                keys.add(bytes(key))
+    return keys
+
+
+def _written_s(history: History, place: Appearance) -> float:
+    """Returns when the application first sent an input's output to a partition."""
+    return min((attempt.send.at_s for attempt in history.attempts if attempt.send.partition == place.partition), default=history.fed_s)
+
+
+def _last_written_s(history: History) -> float | None:
+    return max((attempt.send.at_s for attempt in history.attempts), default=history.printed_s)
 
 
 def _created_s(send: Send) -> float:

@@ -24,6 +24,8 @@ class Gap:
 
     inputs: Sequence[History]
     fault: FaultSpan | None
+    overdue_s: float
+    """When the output of its first input should have been there."""
     was_redelivered: bool
     """Whether its first input came back after a process had ended, and the next process went past it."""
 
@@ -52,7 +54,8 @@ class Gaps:
         first = inputs[0]
         interrupted = self._interrupted_process(first, successor)
         fault = self._fault_of(first) if interrupted is None else fault_before(self._seen.faults, interrupted.until_s)
-        return Gap(inputs=inputs, fault=fault, was_redelivered=interrupted is not None)
+        last_seen_s = max([first.fed_s, *(send.at_s for send in first.unstored_sends)])
+        return Gap(inputs=inputs, fault=fault, overdue_s=last_seen_s + self._overdue_s, was_redelivered=interrupted is not None)
 
     def _interrupted_process(self, history: History, successor: History | None) -> Process | None:
         """Returns the process that ended with an input in hand, if the next one committed that input and continued with its work."""

@@ -123,7 +123,7 @@ def _client(report: Report, section: ClientSection) -> dict[str, Any]:
         "settings": section.settings,
         "totals": section.totals,
         "error_responses": section.errors,
-        "findings": [finding.kind.name for finding in section.findings],
+        "findings": [kind.name for kind in report.kinds_of(section)],
         "stalls": [_stall(report, stall) for stall in section.stalls],
         "notes": section.notes,
     }
@@ -147,6 +147,8 @@ def _finding(report: Report, finding: Finding) -> dict[str, Any]:
         "summary": finding.summary,
         "causes": causes,
         "explanation": finding_text(report, finding),
+        "needs_no_fault": finding.needs_no_fault,
+        "related": [_finding(report, related) for related in finding.related],
         "example": finding.example,
         "timeline": [{"at_s": _since_start(report, at_s), "event": text} for at_s, text in finding.timeline],
         "advice": {"text": finding.kind.advice, **lines},
@@ -162,6 +164,7 @@ def _short_plan(plan: ShortPlan | None) -> dict[str, Any] | None:
         "command": plan.command,
         "tries": plan.experiment.tries if plan.experiment else 0,
         "reproduced": plan.experiment.reproduced if plan.experiment else 0,
+        "inconclusive": plan.experiment.inconclusive if plan.experiment else 0,
     }
 
 
@@ -175,6 +178,7 @@ def _stall(report: Report, stall: Stall) -> dict[str, Any]:
         "without_leader_s": round(stall.without_leader_s, _DECIMALS),
         "to_notice_s": round(stall.to_notice_s, _DECIMALS),
         "other_s": round(stall.other_s, _DECIMALS),
+        "blocked_s": round(stall.blocked_s, _DECIMALS),
         "resumed": stall.has_resumed,
         "fault": _fault(report, stall.fault) if stall.fault else None,
     }

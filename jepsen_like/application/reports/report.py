@@ -8,6 +8,7 @@ import attrs
 
 from jepsen_like.application.client_sections import ClientSection
 from jepsen_like.application.findings import Finding, counted
+from jepsen_like.application.kinds import Kind
 from jepsen_like.application.libraries import lines_for
 from jepsen_like.application.observations import FaultSpan
 from jepsen_like.application.selection import Shard
@@ -17,6 +18,8 @@ from jepsen_like.application.verdict import Verdict
 
 MAX_FAULTS_SHOWN = 3
 _COMMON_LIBRARIES = ("librdkafka", "java")
+_NO_FAULT = "none is needed, because this happened before the first fault"
+_UNKNOWN_FAULT = "unknown, because the run could check this only after the faults"
 STALL_COLUMNS = ("at", "partition", "leader", "stall", "no leader", "to notice", "other", "fault")
 
 
@@ -75,19 +78,26 @@ class Report:
         is_allowed_for_a_client = any(each.finding == kind.name and each.client_id is not None for each in self.verdict.criteria.allowed)
         if finding.client is None and not allowed and is_allowed_for_a_client:
             allowed = [("Not allowed", f"This finding belongs to the whole application, not to a client id. Use --allow {kind.name}.")]
-        return [*causes, ("Example", finding.example), *events, *advice, *allowed]
+        related = [("Same event", f"{each.kind.title} of {each.client or 'the application'}: {each.summary}") for each in finding.related]
+        return [*causes, ("Example", finding.example), *events, *related, *advice, *allowed]
 
     def _cause_lines(self, finding: Finding) -> list[tuple[str, str]]:
         """Returns the faults after which a finding began. Only an experiment makes the report speak of a cause."""
-        kind = finding.kind
-        lines = []
-        for fault, count in finding.faults[:MAX_FAULTS_SHOWN]:
-            share = f": {counted(count, kind.unit or 'time')}" if len(finding.faults) > 1 else ""
-            lines.append(("Began after", self.fault_text(fault) + share) if fault else ("Fault", kind.without_fault + share))
-        if len(finding.faults) > MAX_FAULTS_SHOWN:
-            lines.append(("Began after", f"{counted(len(finding.faults) - MAX_FAULTS_SHOWN, 'further fault')}, which report.json lists"))
         plan = self.short_plan(finding)
-        return [*lines, *(_experiment_lines(plan) if plan else ())]
+        return [*self._began_lines(finding), *(_experiment_lines(plan) if plan else ())]
+
+    def _began_lines(self, finding: Finding) -> list[tuple[str, str]]:
+        unit = finding.kind.unit or "time"
+        label = "Also after" if finding.needs_no_fault else "Began after"
+        without_fault = _NO_FAULT if finding.needs_no_fault else _UNKNOWN_FAULT
+        faults = sorted(finding.faults, key=lambda share: finding.needs_no_fault and share[0] is not None)
+        lines = []
+        for fault, count in faults[:MAX_FAULTS_SHOWN]:
+            share = f": {counted(count, unit)}" if len(finding.faults) > 1 else ""
+            lines.append((label, self.fault_text(fault) + share) if fault else ("Fault", without_fault + share))
+        if len(finding.faults) > MAX_FAULTS_SHOWN:
+            lines.append((label, f"{counted(len(finding.faults) - MAX_FAULTS_SHOWN, 'further fault')}, which report.json lists"))
+        return lines
 
     def libraries(self, finding: Finding) -> Sequence[str]:
         """Returns the libraries whose settings a finding's advice shows."""
@@ -96,6 +106,11 @@ class Report:
         working = [section for section in sections if section.totals] or sections
         libraries = [library for section in working for library in section.advised_libraries]
         return list(dict.fromkeys(libraries)) or _COMMON_LIBRARIES
+
+    def kinds_of(self, section: ClientSection) -> list[Kind]:
+        """Returns the kinds of a client's findings, including those that another warning lists."""
+        related = [each for finding in self.verdict.findings for each in finding.related if each.client == section.client]
+        return list(dict.fromkeys(finding.kind for finding in (*section.findings, *related)))
 
     def fault_lines(self) -> list[tuple[str, str]]:
         """Returns each fault with the application's recovery time, and marks those that no affected client has worked through."""
@@ -143,9 +158,13 @@ def _experiment_lines(plan: ShortPlan) -> list[tuple[str, str]]:
     experiment = plan.experiment
     if experiment is None:
         return []
+    conclusive = experiment.tries - experiment.inconclusive
+    if not conclusive:
+        return [("Experiment", f"The cause is unknown, because none of the {experiment.tries} tries could test the short plan.")]
+    others = f" ({experiment.inconclusive} more proved nothing)" if experiment.inconclusive else ""
+    share = f"{experiment.reproduced} of {conclusive} tries{others}"
     if not experiment.reproduced:
-        return [("Experiment", f"No plan reproduced the error, so its cause is unknown. The short plan had {experiment.tries} tries.")]
-    share = f"{experiment.reproduced} of {experiment.tries} tries"
+        return [("Experiment", f"No plan reproduced the error, so its cause is unknown. The short plan had it in {share}.")]
     if not plan.faults:
         return [("Experiment", f"No fault is needed. The error occurred in {share} without faults.")]
     texts = "; ".join(fault.text for fault in plan.faults[:MAX_FAULTS_SHOWN])

@@ -54,7 +54,7 @@ def test_commit_at_which_the_group_resumes_is_no_seek_and_loses_records(run: Run
 def test_fault_is_not_blamed_for_a_mistake_that_also_happens_without_it(run: Run) -> None:
     run.commit(3, 6)
     run.commit(11, 7)
-    assert run.verdict().findings[0].faults == [(None, 2)]
+    assert run.verdict().findings[0].needs_no_fault
 
 
 @pytest.mark.parametrize("commits_first", [True, False])

@@ -89,7 +89,7 @@ def test_no_fault_is_needed_only_for_a_loss_before_the_first_one() -> None:
     found = verdict(run, lines=[[B], [D]])
     assert faults_of(found) == [(None, 1), (run.fault, 1)]
     text = report_text(report_of(found))
-    assert (text.count("none is needed"), text.count("Began after  kill at 10.0 s")) == (1, 1)
+    assert (text.count("none is needed"), text.count("Also after   kill at 10.0 s")) == (1, 1)
 
 
 def test_uncommitted_inputs_are_a_backlog_and_the_stall_is_the_first_error() -> None:

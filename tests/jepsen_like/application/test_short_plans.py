@@ -49,7 +49,7 @@ def lines_of(faults: Faults) -> list[str]:
 def test_short_plan_has_only_the_faults_that_overlap_the_one_before_the_error() -> None:
     faults = planned_faults([record("kill n1", 10), record("pause n2", 20, 3), record("kill n3", 21), record("stop n1", 30)], [])
     assert lines_of(faults_before(error_after(21), faults)) == ["trial", "0 ms +3000 pause n2", "1000 ms +1000 kill n3"]
-    assert faults_before(error_after(None), faults) == ()
+    assert faults_before(attrs.evolve(error_after(None), needs_no_fault=True), faults) == ()
     assert faults_before(error_after(None, kinds.VERIFY_FAILED), faults) == faults
 
 

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from jepsen_like.application import kinds, thresholds
 from jepsen_like.application.checks.consumers.history import GroupHistory
-from jepsen_like.application.findings import Incident, counted, fault_during, without_coincidences
+from jepsen_like.application.findings import Incident, counted, fault_during
 from jepsen_like.application.logs import merged
 from jepsen_like.application.observations import Commit, Observations
 from raftkafka.base.errors import ErrorCode
@@ -34,7 +34,7 @@ def skipping_commits(seen: Observations, histories: Sequence[GroupHistory]) -> l
                 with_loss.append(_skip_incident(seen, commit, example, until_s=resumed_s))
             else:
                 without_loss.append(_skip_incident(seen, commit, example, until_s=commit.at_s))
-    return [*with_loss, *without_coincidences(without_loss)]
+    return [*with_loss, *without_loss]
 
 
 def low_commits(seen: Observations, histories: Sequence[GroupHistory]) -> Iterator[Incident]:
@@ -63,7 +63,7 @@ def low_commits(seen: Observations, histories: Sequence[GroupHistory]) -> Iterat
             f"At {seen.when(commit.at_s)}, it had fetched offset {commit.offset} of {commit.partition} and nothing after it, and "
             f"committed {commit.offset}. No commit of group {commit.group} ever covered the last fetched record."
         )
-        yield Incident(kind=kinds.COMMIT_TOO_LOW, client=commit.client, fault=None, example=example)
+        yield Incident(kind=kinds.COMMIT_TOO_LOW, client=commit.client, fault=None, at_s=commit.at_s, example=example)
 
 
 def _commits_beyond_the_position(history: GroupHistory) -> Iterator[tuple[Commit, int]]:
@@ -110,7 +110,7 @@ def _count_never_fetched(history: GroupHistory, *, start_offset: int, end_offset
 
 def _skip_incident(seen: Observations, commit: Commit, example: str, *, until_s: float) -> Incident:
     fault = fault_during(seen.faults, commit.at_s, until_s)
-    return Incident(kind=kinds.COMMIT_SKIPS, client=commit.client, fault=fault, example=example)
+    return Incident(kind=kinds.COMMIT_SKIPS, client=commit.client, fault=fault, at_s=until_s, example=example)
 
 
 class _HighestOffset:

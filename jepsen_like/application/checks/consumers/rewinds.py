@@ -42,6 +42,7 @@ def redeliveries(seen: Observations, history: GroupHistory, rebalances_s: Sequen
             kind=kinds.REDELIVERED,
             client=after.client,
             fault=fault_during(seen.faults, before.at_s, after.at_s),
+            at_s=after.at_s,
             count=count,
             example=f"Group {history.group} had fetched {history.partition} up to offset {before.end_offset}, but {committed}. "
             f"After the rebalance at {seen.when(rebalance_s)}, it fetched {counted(count, 'record')} again.",
@@ -58,6 +59,7 @@ def offset_resets(seen: Observations) -> Iterator[Incident]:
                     kind=kinds.OFFSET_RESET,
                     client=before.client,
                     fault=fault_during(seen.faults, before.at_s, before.at_s),
+                    at_s=before.at_s,
                     example=f"At {seen.when(before.at_s)}, offset {before.offset} of {before.partition} was out of range, "
                     f"and the consumer continued at offset {after.offset}.",
                 )

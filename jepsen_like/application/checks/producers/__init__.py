@@ -62,4 +62,10 @@ def check_replicas(seen: Observations, *, usual: int) -> Iterator[Incident]:
         replicas = max(leadership.replicas for leadership in leaderships)
         if replicas < min(usual, thresholds.ENOUGH_REPLICAS):
             kind = kinds.SINGLE_REPLICA if replicas == 1 else kinds.TWO_REPLICAS
-            yield Incident(kind=kind, client=None, fault=None, example=f"Topic {topic} has a replication factor of {replicas}.")
+            yield Incident(
+                kind=kind,
+                client=None,
+                fault=None,
+                at_s=leaderships[0].at_s,
+                example=f"Topic {topic} has a replication factor of {replicas}.",
+            )

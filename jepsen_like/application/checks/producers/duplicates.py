@@ -94,6 +94,7 @@ def duplicate_incident(seen: Observations, original: Send, copies: Sequence[Copy
         kind=kinds.RESENT if is_idempotent else kinds.DUPLICATED,
         client=original.client,
         fault=cause_of_retry(seen.faults, original.at_s, copy.retry.at_s, node_id=node_id),
+        at_s=copy.retry.at_s,
         count=len(copies),
         sent_s=original.at_s,
         example=f"At {seen.when(original.at_s)}, node {node_id} stored offset {first_offset} of {original.partition}{described([record])}, "

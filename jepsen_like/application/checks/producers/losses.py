@@ -29,6 +29,7 @@ def lost_records(seen: Observations, logs: Logs, sends: Sequence[Send], copies: 
                 kind=kinds.LOST_WITH_ACKS_0,
                 client=send.client,
                 fault=fault_before(seen.faults, send.at_s),
+                at_s=send.at_s,
                 count=count,
                 sent_s=send.at_s,
                 example=f"At {seen.when(send.at_s)}, node {send.connection.broker.node_id} rejected a batch for "
@@ -65,6 +66,7 @@ def _truncated(seen: Observations, logs: Logs, send: Send, new_leader: Leadershi
         kind=_KINDS_BY_ACKS.get(send.acks, kinds.LOST_WITH_ACKS_ALL),
         client=send.client,
         fault=cause_of_leader_change(seen.faults, new_leader.at_s, old_leader=node_id),
+        at_s=new_leader.at_s,
         sent_s=send.at_s,
         count=count,
         example=f"At {seen.when(acknowledged_s)}, node {node_id} {verb} offset {send.offset} of "
@@ -105,6 +107,7 @@ def _sequence_reused(seen: Observations, logs: Logs, send: Send, original: Send,
         kind=kinds.SEQUENCE_REUSED_AFTER_ABORT if is_aborted else kinds.SEQUENCE_REUSED,
         client=send.client,
         fault=cause_of_retry(seen.faults, original.at_s, send.at_s, node_id=original.connection.broker.node_id),
+        at_s=send.at_s,
         count=len(lost),
         sent_s=send.at_s,
         example=f"At {seen.when(send.at_s)}, it sent a record for {send.partition}{described(lost)} with the sequence number of "

@@ -52,6 +52,7 @@ def check_stalls(seen: Observations, stalls: Sequence[Stall], *, max_outage_s: f
             kind=kind,
             client=stall.client,
             fault=stall.fault,
+            at_s=stall.began_s + stall.total_s,
             example=f"At {seen.when(stall.changed_s)}, node {stall.new_leader} became the leader of {stall.partition}. "
             f"The client stalled for {stall.total_s:.2f} s{until}: "
             f"{stall.without_leader_s:.2f} s without a leader, and {stall.to_notice_s:.2f} s to notice the new one.{blocked}",

@@ -29,7 +29,8 @@ class Blocks:
     """All blocks of a run."""
 
     def __init__(self, seen: Observations) -> None:
-        blocks = [block for fault in seen.faults for interference in fault.interferences for block in _blocks_of(seen, interference)]
+        broker_faults = [fault for fault in seen.faults if fault.instance is None]  # A stall begins only after a fault of its instance.
+        blocks = [block for fault in broker_faults for interference in fault.interferences for block in _blocks_of(seen, interference)]
         self._blocks = Periods(blocks, lambda block: block.period)
 
     def blocked_s(self, begin_s: float, end_s: float, *, instance: int, node_id: int) -> float:

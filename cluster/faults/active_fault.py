@@ -24,6 +24,7 @@ import attrs
 from raftkafka.cluster.faults.conditions import Conditions
 from raftkafka.cluster.faults.interference import Interference
 from raftkafka.cluster.faults.journal import Entry, Journal, RecordedFault, Undo
+from raftkafka.cluster.faults.roles import NodeRoles
 from raftkafka.cluster.faults.targets import Target, find_target
 from raftkafka.cluster.layout import ClusterError, NodeLayout
 from raftkafka.cluster.nodes import Nodes
@@ -62,6 +63,10 @@ class FaultRecord:
     """The step of an instance's work that it was aimed at in vain."""
     shortfall: str = ""
     """Why it has not tested what it is meant to test, as a clause."""
+    cluster_roles: tuple[NodeRoles, ...] = ()
+    """The roles of all nodes just before the fault, if the injector records them."""
+    is_preparation: bool = False
+    """Whether it only gave the nodes their roles for the next fault."""
     interferences: tuple[Interference, ...] = ()
     began_s: float = 0.0
     due_s: float | None = None
@@ -72,9 +77,20 @@ class FaultRecord:
     """When its nodes served again and were back in every ISR."""
 
     @property
+    def roles(self) -> tuple[NodeRoles, ...]:
+        """The roles of the nodes that the fault singles out. A fault that only moves leaders does not affect their other roles."""
+        if len(self.nodes) >= len(self.cluster_roles) or KINDS[self.kind].moves_leaders:
+            return ()
+        return tuple(node for node in self.cluster_roles if node.node_id in self.nodes)
+
+    @property
+    def text_with_roles(self) -> str:
+        return "; ".join([self.text, *(f"node {node.node_id} was {node.text}" for node in self.roles)])
+
+    @property
     def beginning(self) -> str:
         """The log line for the start of the fault."""
-        return f"{self.kind}: {self.text}"
+        return f"{self.kind}: {self.text_with_roles}"
 
     @property
     def outcome(self) -> str:

@@ -8,6 +8,7 @@ Invariants
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 import signal
 import threading
@@ -26,7 +27,7 @@ from raftkafka.cluster.faults.journal import Journal
 from raftkafka.cluster.faults.topic_restore import restore_topics
 from raftkafka.cluster.layout import ClusterError, NodeLayout
 from raftkafka.cluster.nodes import Nodes
-from raftkafka.faults.kinds import KINDS, InvalidFault, Needs
+from raftkafka.faults.kinds import ALL, KINDS, InvalidFault, Needs, Runtime
 from raftkafka.faults.parser import Fault
 
 if TYPE_CHECKING:  # imported on first use, because a command that only sends a signal should start quickly
@@ -55,7 +56,7 @@ class Injector:
     """The faults of one cluster. `on_begin` is called with each fault's record just before its first effect.
 
     `actions` adds the kinds of fault that need more than the nodes. Without a `journal`, `cluster heal` undoes only what is in the nodes'
-    fault files.
+    fault files. With `records_roles`, each fault first queries the roles of the nodes, which delays it by some milliseconds.
     """
 
     def __init__(
@@ -65,7 +66,9 @@ class Injector:
         journal: Journal | None = None,
         on_begin: Callable[[FaultRecord], None] = lambda record: None,
         actions: Mapping[str, Callable[[ActiveFault], None]] | None = None,
+        records_roles: bool = False,
     ) -> None:
+        self._records_roles = records_roles
         self._more_actions = actions or {}
         self.nodes = nodes
         self.journal = journal
@@ -87,16 +90,16 @@ class Injector:
 
     # --- starting and ending faults
 
-    def begin(self, spec: Fault, *, seed: int | None = None) -> ActiveFault:
+    def begin(self, spec: Fault, *, seed: int | None = None, action: Callable[[ActiveFault], None] | None = None) -> ActiveFault:
         """Starts a fault and returns when it is in effect. Raises `ClusterError` if it is invalid or its target does not exist now.
 
-        If the fault fails after it was announced, `end` raises the error.
+        If the fault fails after it was announced, `end` raises the error. `action` replaces the action of the fault's kind.
         """
         require_supported(spec, node_ids=self.nodes.node_ids, supports=self.nodes.supports)
         with self._lock:
             fault = ActiveFault(self, spec, number=next(self._numbers), rng=Random(seed))
             self._faults.append(fault)
-        threading.Thread(target=self._run, args=(fault,), name=f"fault-{spec.kind}", daemon=True).start()
+        threading.Thread(target=self._run, args=(fault, action), name=f"fault-{spec.kind}", daemon=True).start()
         if self.journal is not None:
             threading.Thread(target=_end_on_request, args=(fault,), name="fault-heal", daemon=True).start()
         fault.in_effect.wait()
@@ -226,10 +229,20 @@ class Injector:
 
     # --- internals
 
-    def _run(self, fault: ActiveFault) -> None:
+    def _record_roles(self, fault: ActiveFault) -> None:
+        from raftkafka.cluster.faults.role_placement import find_placement
+
+        affects_all_clients = fault.kind.targets_clients and fault.spec.target == ALL
+        if fault.kind.only is not Runtime.APPLICATION and not affects_all_clients:
+            with contextlib.suppress(ClusterError):  # The fault may not need a node that responds.
+                fault.record.cluster_roles = find_placement(self.responsive_nodes()).node_roles()
+
+    def _run(self, fault: ActiveFault, action: Callable[[ActiveFault], None] | None) -> None:
         try:
             try:
-                (self._more_actions.get(fault.spec.kind) or ACTIONS[fault.spec.kind])(fault)
+                if self._records_roles:
+                    self._record_roles(fault)
+                (action or self._more_actions.get(fault.spec.kind) or ACTIONS[fault.spec.kind])(fault)
             finally:
                 self._undo(fault)
         except BaseException as error:

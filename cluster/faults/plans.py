@@ -11,6 +11,7 @@ from random import Random
 import attrs
 
 from raftkafka.cluster.faults.plan_settings import PlanSettings, plan_settings, require_settings
+from raftkafka.cluster.faults.roles import ROLES_KEYWORD, NodeRoles, parse_roles_line
 from raftkafka.cluster.faults.scenarios import SCENARIOS
 from raftkafka.cluster.faults.trial_lines import KEYWORD, TrialLine, parse_trial_line
 from raftkafka.cluster.layout import NodeLayout
@@ -91,7 +92,7 @@ def parse_plan(text: str, *, seed: int = 0, lane: int | None = None, runtime: Ru
     return parse_whole_plan(text, seed=seed, lane=lane, runtime=runtime).steps
 
 
-def _with_trials(lines: Sequence[Step | TrialLine]) -> list[Step]:
+def _with_trials(lines: Sequence[Step | TrialLine | NodeRoles]) -> list[Step]:
     """Returns the faults, each with the trial line before it. Raises `InvalidFault`."""
     steps: list[Step] = []
     trial = None
@@ -102,6 +103,12 @@ def _with_trials(lines: Sequence[Step | TrialLine]) -> list[Step]:
                 if is_second or KINDS[line.fault.kind].only is Runtime.APPLICATION:
                     raise InvalidFault(f"{str(trial)!r} needs only one fault, of a broker, so it cannot have {str(line.fault)!r}.")
             steps.append(attrs.evolve(line, trial=trial))
+        elif isinstance(line, NodeRoles):
+            if trial is None or isinstance(lines[number - 1], Step):
+                raise InvalidFault(f"a {ROLES_KEYWORD!r} line must come between a {KEYWORD!r} line and the faults of that trial.")
+            if any(other.node_id == line.node_id or set(other.roles) & set(line.roles) for other in trial.roles):
+                raise InvalidFault(f"{str(line)[:200]!r} repeats a node or a role of the same trial.")
+            trial = attrs.evolve(trial, roles=(*trial.roles, line))
         elif steps and trial is None:
             raise InvalidFault(f"in a plan with trials, a {KEYWORD!r} line must come before the first fault.")
         else:
@@ -109,11 +116,13 @@ def _with_trials(lines: Sequence[Step | TrialLine]) -> list[Step]:
     return steps
 
 
-def _parse_line(line: str, runtime: Runtime, node_ids: Collection[int]) -> Step | TrialLine:
+def _parse_line(line: str, runtime: Runtime, node_ids: Collection[int]) -> Step | TrialLine | NodeRoles:
     if line.split()[0] == KEYWORD:
         if runtime is not Runtime.APPLICATION:
             raise InvalidFault("a trial waits for an application, so it works only with `raftkafka chaos --run`.")
         return parse_trial_line(line)
+    if line.split()[0] == ROLES_KEYWORD:
+        return parse_roles_line(line)
     at_ms, duration_ms, text = split_fault_line(line)
     if not (0 <= at_ms <= MAX_TIME_MS and 0 <= duration_ms <= MAX_TIME_MS):
         raise InvalidFault(f"the start and the duration must be between 0 and {MAX_TIME_MS} ms.")

@@ -14,6 +14,7 @@ import re
 
 import attrs
 
+from raftkafka.cluster.faults.roles import NodeRoles
 from raftkafka.faults.kinds import InvalidFault
 
 KEYWORD = "trial"
@@ -31,6 +32,8 @@ class TrialLine:
     """What ends its first fault: one of `HOLDS`, or the fault's duration if it is empty."""
     awaits_recovery: bool = False
     times: int = 1
+    roles: tuple[NodeRoles, ...] = ()
+    """The `roles` lines below it. The nodes get these roles before each attempt."""
 
     @property
     def notices(self) -> tuple[str, ...]:

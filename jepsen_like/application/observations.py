@@ -19,6 +19,7 @@ from jepsen_like.application.measurements import Measurements
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import CorruptRecord, ErrorCode
 from raftkafka.cluster.faults.interference import Interference
+from raftkafka.cluster.faults.roles import NodeRoles
 from raftkafka.storage.record_batch import BatchHeader, Record, decode_records
 
 T = TypeVar("T")
@@ -289,6 +290,7 @@ class FaultSpan:
     at_s: float
     until_s: float
     nodes: tuple[int, ...] = ()
+    roles: tuple[NodeRoles, ...] = attrs.field(default=(), eq=False)
     interferences: tuple[Interference, ...] = attrs.field(default=(), eq=False)
     instance: int | None = None
     """The instance that it killed, restarted or paused."""

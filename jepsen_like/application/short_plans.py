@@ -15,8 +15,11 @@ from jepsen_like.application.settings import Application
 from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.printable import printable
 from raftkafka.cluster.faults.active_fault import FaultRecord
+from raftkafka.cluster.faults.process_faults import waits_for_request
+from raftkafka.cluster.faults.roles import NodeRoles
 from raftkafka.cluster.faults.trial_lines import TrialLine
-from raftkafka.faults.parser import Fault
+from raftkafka.faults.kinds import KINDS
+from raftkafka.faults.parser import Fault, target_of
 
 KILL_REPETITIONS = 3
 """Whether a kill does harm depends on what the instance has in hand, so one kill often proves nothing."""
@@ -65,16 +68,16 @@ class ShortPlan:
 def planned_faults(records: Sequence[FaultRecord], attempts: Sequence[tuple[float, Trial]]) -> Faults:
     """Returns all faults of a run. Without attempts of trials, the faults that overlap form one trial."""
     faults: list[PlannedFault] = []
-    in_order = sorted(records, key=lambda record: record.began_s)
+    in_order = sorted((record for record in records if not record.is_preparation), key=lambda record: record.began_s)
     for number, (trial, own_records) in enumerate(_by_attempt(in_order, attempts) if attempts else _by_overlap(in_order)):
         faults += _faults_of_trial(number, trial, own_records)
     return tuple(faults)
 
 
 def trial_with(fault: FaultSpan | None, faults: Faults) -> Faults:
-    """Returns the faults that were injected together with this one."""
-    lines = {each.trial for each in faults if fault is not None and each.began_s == fault.at_s}
-    return tuple(each for each in faults if each.trial in lines)
+    """Returns the faults that were injected together with this one. The elections for a trial's roles belong to that trial."""
+    line = next((each.trial for each in faults if fault is not None and each.began_s >= fault.at_s), None)
+    return tuple(each for each in faults if each.trial == line)
 
 
 def faults_before(error: Finding, faults: Faults) -> Faults:
@@ -88,7 +91,7 @@ def faults_before(error: Finding, faults: Faults) -> Faults:
 def plan_text(faults: Faults) -> str:
     lines = []
     for trial, own_faults in grouped(faults, lambda fault: fault.trial).items():
-        lines.append(str(trial))
+        lines += map(str, (trial, *trial.roles))
         for fault in own_faults:
             lines.append(f"# {printable(fault.text)}")
             lines += (f"{fault.at_ms} ms +{fault.duration_ms} {spec}" for spec in fault.specs)
@@ -134,6 +137,7 @@ def _faults_of_trial(number: int, trial: Trial | None, records: Sequence[FaultRe
         hold=duration.value,
         awaits_recovery=trial is not None and trial.awaits_recovery and not is_held,
         times=KILL_REPETITIONS if all(record.kind == "kill-instance" for record in records) else 1,
+        roles=_roles_at_the_start(records),
     )
     # The faults that accompany a held one count from its effect, which is when the first of them began.
     start_s = records[1 if is_held and len(records) > 1 else 0].began_s
@@ -146,7 +150,7 @@ def _faults_of_trial(number: int, trial: Trial | None, records: Sequence[FaultRe
             duration_s = trial.steps[0].duration_s
         fault = PlannedFault(
             trial=line,
-            text=record.text,
+            text=record.text_with_roles,
             began_s=record.began_s,
             at_ms=round(1000 * max(0.0, record.began_s - start_s)),
             duration_ms=round(1000 * max(0.0, duration_s)),
@@ -156,8 +160,19 @@ def _faults_of_trial(number: int, trial: Trial | None, records: Sequence[FaultRe
     return faults
 
 
+def _roles_at_the_start(records: Sequence[FaultRecord]) -> tuple[NodeRoles, ...]:
+    """Returns the roles of the nodes that a trial singles out, as they were before any of its faults had moved one."""
+    node_ids = {node.node_id for record in records for node in record.roles}
+    earliest = next((record.cluster_roles for record in records if record.cluster_roles), ())
+    return tuple(node for node in earliest if node.node_id in node_ids)
+
+
 def _as_it_happened(spec: Fault, record: FaultRecord) -> Fault:
-    """Removes the aim of a kill whose moment did not come. One that is aimed at a rebalance restarts an instance all the same."""
+    """Names the node if the target left a choice of nodes, and removes the aim of a kill whose moment did not come."""
+    is_of_node = KINDS[spec.kind].disrupts_clients or KINDS[spec.kind].targets_clients
+    if len(record.roles) == 1 and (waits_for_request(spec) or (is_of_node and spec.target.startswith("follower"))):
+        return attrs.evolve(spec, target=target_of(record.nodes))
+    # A kill that is aimed at a rebalance restarts an instance all the same.
     if spec.kind == "kill-instance" and record.missed and spec.requests.at != "rebalance":
         return attrs.evolve(spec, requests=attrs.evolve(spec.requests, at=None))
     return spec

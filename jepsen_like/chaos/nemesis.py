@@ -18,10 +18,13 @@ from raftkafka.cluster.faults.active_fault import ActiveFault, FaultRecord
 from raftkafka.cluster.faults.injector import Injector
 from raftkafka.cluster.faults.journal import Journal
 from raftkafka.cluster.faults.plans import Step
+from raftkafka.cluster.faults.role_placement import RoleAssignment, find_placement
+from raftkafka.cluster.faults.roles import NodeRoles
 from raftkafka.cluster.faults.runner import PlanRunner
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.threads import BackgroundThread
+from raftkafka.faults.parser import parse_fault
 
 
 class FaultHistory(Protocol):
@@ -47,6 +50,7 @@ class Nemesis(BackgroundThread):
         recording: FaultHistory,
         stop: threading.Event,
         actions: Mapping[str, Callable[[ActiveFault], None]] | None = None,
+        records_roles: bool = False,
     ) -> None:
         super().__init__(self.execute, args=(plan,), name="nemesis")
         self.records: list[FaultRecord] = []
@@ -54,7 +58,9 @@ class Nemesis(BackgroundThread):
         self.crashes: list[str] = []
         self.skipped: list[str] = []
         self.error: BaseException | None = None
-        self._injector = Injector(cluster, journal=Journal(cluster.layout.directory), on_begin=self._began, actions=actions)
+        self._injector = Injector(
+            cluster, journal=Journal(cluster.layout.directory), on_begin=self._began, actions=actions, records_roles=records_roles
+        )
         self._recording = recording
         self._stop_event = stop
 
@@ -84,6 +90,15 @@ class Nemesis(BackgroundThread):
             PlanRunner(self._injector, self, stop=self._stop_event, elapsed_s=elapsed_s or self._recording.elapsed_s).run(plan)
         except BaseException as error:
             self.error = error
+
+    def assign_roles(self, wanted: Sequence[NodeRoles]) -> RoleAssignment:
+        """Returns when the nodes have these roles. Raises `ClusterError`."""
+        assignment = RoleAssignment(wanted, find_placement(self._injector.responsive_nodes()))
+        if assignment.replicas:
+            fault = self._injector.begin(parse_fault("elect-leader all"), action=assignment.move_leaders)
+            self._injector.end(fault, give_up=self._stop_event)
+            self.over(fault.record)
+        return assignment
 
     def heal(self) -> None:
         """Removes all faults and starts all nodes. Call it at the end of a run, after the thread has finished."""

@@ -189,6 +189,7 @@ def _fault(report: Report, fault: FaultSpan) -> dict[str, Any]:
         "kind": fault.kind,
         "text": fault.text,
         "trial": fault.trial or None,
+        "roles": {str(node.node_id): list(map(str, node.roles)) for node in fault.roles},
         "at_s": _since_start(report, fault.at_s),
         "until_s": _since_start(report, fault.until_s),
     }

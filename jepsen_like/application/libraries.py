@@ -15,11 +15,13 @@ from typing import Any
 
 import attrs
 
+from jepsen_like.application.advised_settings import Traits, is_in_effect, name_of
 from jepsen_like.application.observations import Observations
 from raftkafka.protocol.api_keys import ApiKey
 
 INSTANCE_PLACEHOLDER = "<instance>"
 _INSTANCE_HINT = f"replace {INSTANCE_PLACEHOLDER} with a name that differs between instances and stays the same after a restart"
+_ALREADY_IN_EFFECT = "The brokers saw that the settings for this are already in effect, so look for the cause in the application's code."
 _SEARCHED_LOG_BYTES = 1 << 20
 """A framework names itself while it starts, so the beginning of a log is enough."""
 
@@ -30,6 +32,8 @@ class Advice:
 
     settings: Mapping[str, Sequence[str]]
     text: str
+    defaults: Sequence[str] = ()
+    """The names of further settings that must have their default values."""
 
     @property
     def has_code(self) -> bool:
@@ -58,32 +62,37 @@ LIBRARIES: Mapping[str, str] = {library: facts["name"] for library, facts in {**
 """The display name for the id of each library and framework."""
 REMEDIES: Mapping[str, Mapping[str, Advice]] = _read_advice()
 """The advice by remedy and library id."""
+DEFAULTS: Mapping[str, Sequence[str]] = _FACTS["defaults"]
 
 
-def settings_for(remedy: str) -> Mapping[str, str]:
-    """Returns one line of advice for each library id. The empty remedy stands for advice that needs no settings."""
+def settings_for(remedy: str, traits: Mapping[str, Traits] | None = None) -> Mapping[str, str]:
+    """Returns one line of advice for each library id. The empty remedy stands for advice that needs no settings.
+
+    `traits` has what the brokers saw of the clients of some libraries. The lines for those have only what would change something.
+    """
     if not remedy:
         return {}
-    return {library: _line_of(library, advice) for library, advice in REMEDIES[remedy].items()}
+    return {library: _line_of(library, _advice_for(remedy, library, traits)) for library in REMEDIES[remedy]}
 
 
-def lines_for(remedy: str, libraries: Iterable[str], *, wrapper: str | None) -> list[tuple[str, str]]:
+def lines_for(
+    remedy: str, libraries: Iterable[str], *, wrapper: str | None, traits: Mapping[str, Traits] | None = None
+) -> list[tuple[str, str]]:
     """Returns a remedy for people, as labelled lines. It names only what the user can change.
 
     The brokers see a library, but not who calls it. The settings that go with a call can do harm without it, so they count as code too.
     """
-    advice_by_library = REMEDIES.get(remedy, {})
     lines = []
     for library in libraries:
-        advice = advice_by_library.get(library)
-        if advice is None:
+        if library not in REMEDIES.get(remedy, {}):
             continue
+        advice = _advice_for(remedy, library, traits)
         if wrapper is not None and advice.has_code:
             lines.append((wrapper, "It calls the Kafka client for you, so look for the setting with which it gives this guarantee."))
         elif advice.has_code and library in _LIBRARY_FACTS:
             lines.append((LIBRARIES[library], f"If your own code calls this library: {_line_of(library, advice)}"))
         else:
-            lines.append((LIBRARIES[library], _line_of(library, advice)))
+            lines.append((LIBRARIES[library], _line_of(library, advice) or _ALREADY_IN_EFFECT))
     return list(dict.fromkeys(lines))
 
 
@@ -144,17 +153,36 @@ def _beginning_of(log_path: Path) -> bytes:
         return log.read(_SEARCHED_LOG_BYTES)
 
 
+def _advice_for(remedy: str, library: str, traits: Mapping[str, Traits] | None) -> Advice:
+    advice = REMEDIES[remedy][library]
+    if traits is None or library not in traits:
+        return advice
+    changes: dict[str, list[str]] = {}
+    defaults = []
+    for place, settings in advice.settings.items():
+        changes[place] = []
+        for setting in settings:
+            is_followed = is_in_effect(setting, traits[library])
+            if is_followed is None and setting in DEFAULTS[library]:
+                defaults.append(name_of(setting))
+            elif not is_followed:
+                changes[place].append(setting)
+    return Advice(settings=changes, text=advice.text, defaults=defaults)
+
+
 def _line_of(library: str, advice: Advice) -> str:
     wordings = dict(_FACTS["places"])
     if len(advice.settings) == 1:
         # The finding already says whether it concerns a producer or a consumer.
         wordings |= {"producer": "%s", "consumer": "%s"}
     wordings |= _LIBRARY_FACTS.get(library, {}).get("places", {})
-    parts = [wordings[place] % ", ".join(settings) for place, settings in advice.settings.items()]
+    parts = [wordings[place] % ", ".join(settings) for place, settings in advice.settings.items() if settings]
     if any(INSTANCE_PLACEHOLDER in part for part in parts):
         parts.append(_INSTANCE_HINT)
     if advice.text:
         parts.append(advice.text.replace("`", ""))
+    if advice.defaults:
+        parts.append(f"if you have overridden {' or '.join(advice.defaults)}, remove that override")
     return "; ".join(parts)
 
 

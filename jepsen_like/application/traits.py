@@ -12,6 +12,7 @@ TRAIT_ORDER = (
     "acks",
     "idempotence",
     "transactions",
+    "produce timeout",
     "isolation level",
     "rack",
     "group",
@@ -32,6 +33,7 @@ def traits_of(api_key: int, request: Any) -> Iterator[tuple[str, str]]:
         case ApiKey.PRODUCE:
             yield "acks", "all" if request.acks == -1 else str(request.acks)
             yield "transactions", "on" if request.transactional_id else "off"
+            yield "produce timeout", f"{request.timeout_ms} ms"
         case ApiKey.FETCH:
             yield "isolation level", "read_committed" if request.isolation_level else "read_uncommitted"
             if request.rack_id:

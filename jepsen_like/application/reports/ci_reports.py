@@ -134,7 +134,7 @@ def _finding(report: Report, finding: Finding) -> dict[str, Any]:
     identity = None if finding.client is None else identities.get(finding.client)
     causes = [{"fault": _fault(report, fault) if fault else None, "count": count} for fault, count in finding.faults]
     # Every library has a field, which is empty if the remedy has no line for it.
-    lines = {**dict.fromkeys(LIBRARIES, ""), **settings_for(finding.kind.remedy)}
+    lines = {**dict.fromkeys(LIBRARIES, ""), **settings_for(finding.kind.remedy, report.traits(finding))}
     return {
         "kind": finding.kind.name,
         "severity": finding.kind.severity.value,

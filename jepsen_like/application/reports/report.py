@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 
 import attrs
 
+from jepsen_like.application.advised_settings import Traits
 from jepsen_like.application.client_sections import ClientSection
 from jepsen_like.application.findings import Finding, counted
 from jepsen_like.application.kinds import Kind
@@ -73,7 +74,10 @@ class Report:
         kind = finding.kind
         causes = self._cause_lines(finding)
         events = [(f"{at_s - self.verdict.start_s:.3f} s", text) for at_s, text in finding.timeline]
-        advice = [("Advice", kind.advice), *lines_for(kind.remedy, self.libraries(finding), wrapper=self.wrapper)]
+        advice = [
+            ("Advice", kind.advice),
+            *lines_for(kind.remedy, self.libraries(finding), wrapper=self.wrapper, traits=self.traits(finding)),
+        ]
         allowed = [("Allowed", f"by {finding.allowed_by}")] if finding.allowed_by else []
         is_allowed_for_a_client = any(each.finding == kind.name and each.client_id is not None for each in self.verdict.criteria.allowed)
         if finding.client is None and not allowed and is_allowed_for_a_client:
@@ -101,11 +105,23 @@ class Report:
 
     def libraries(self, finding: Finding) -> Sequence[str]:
         """Returns the libraries whose settings a finding's advice shows."""
-        sections = [section for section in self.verdict.clients if finding.client in (None, section.client)]
-        # A client without records, such as the admin client of Kafka Streams, does not tell how the application is configured.
-        working = [section for section in sections if section.totals] or sections
-        libraries = [library for section in working for library in section.advised_libraries]
+        libraries = [library for section in self._advised_clients(finding) for library in section.advised_libraries]
         return list(dict.fromkeys(libraries)) or _COMMON_LIBRARIES
+
+    def traits(self, finding: Finding) -> Mapping[str, Traits]:
+        """Returns the settings that the brokers saw of a finding's clients, by their library."""
+        traits: dict[str, dict[str, set[str]]] = {}
+        for section in self._advised_clients(finding):
+            for library in section.advised_libraries or _COMMON_LIBRARIES:
+                for name, values in section.settings.items():
+                    traits.setdefault(library, {}).setdefault(name, set()).update(values)
+        return traits
+
+    def _advised_clients(self, finding: Finding) -> list[ClientSection]:
+        clients = {each.client for each in (finding, *finding.related)}
+        sections = [section for section in self.verdict.clients if None in clients or section.client in clients]
+        # A client without records, such as the admin client of Kafka Streams, does not tell how the application is configured.
+        return [section for section in sections if section.totals] or sections
 
     def kinds_of(self, section: ClientSection) -> list[Kind]:
         """Returns the kinds of a client's findings, including those that another warning lists."""

@@ -40,7 +40,7 @@ class Placement:
 
     def partitions_by_role(self) -> dict[Role, PartitionView]:
         """Returns the partition whose leader has each role."""
-        partitions = {}
+        partitions: dict[Role, PartitionView] = {}
         in_order = sorted(self.view.partitions, key=lambda partition: partition.id)
         for kind, topic in COORDINATOR_TOPICS.items():
             if internal := [partition for partition in in_order if partition.topic == topic]:

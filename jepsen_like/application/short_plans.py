@@ -89,7 +89,7 @@ def faults_before(error: Finding, faults: Faults) -> Faults:
 
 
 def plan_text(faults: Faults) -> str:
-    lines = []
+    lines: list[str] = []
     for trial, own_faults in grouped(faults, lambda fault: fault.trial).items():
         lines += map(str, (trial, *trial.roles))
         for fault in own_faults:
@@ -169,7 +169,8 @@ def _roles_at_the_start(records: Sequence[FaultRecord]) -> tuple[NodeRoles, ...]
 
 def _as_it_happened(spec: Fault, record: FaultRecord) -> Fault:
     """Names the node if the target left a choice of nodes, and removes the aim of a kill whose moment did not come."""
-    is_of_node = KINDS[spec.kind].disrupts_clients or KINDS[spec.kind].targets_clients
+    kind = KINDS[spec.kind]
+    is_of_node = kind.is_node_state or kind.is_network_fault or kind.targets_clients
     if len(record.roles) == 1 and (waits_for_request(spec) or (is_of_node and spec.target.startswith("follower"))):
         return attrs.evolve(spec, target=target_of(record.nodes))
     # A kill that is aimed at a rebalance restarts an instance all the same.

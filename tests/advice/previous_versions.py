@@ -1,4 +1,4 @@
-"""Builds the drivers with the previous major version of each library. sarama, franz-go and kafka-go have had only one since 2021."""
+"""Builds the drivers with the previous major version of each library. The Go libraries have no earlier stable one."""
 
 from __future__ import annotations
 

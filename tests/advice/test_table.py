@@ -9,6 +9,7 @@ import pytest
 
 from jepsen_like.application.libraries import LIBRARIES, REMEDIES, Advice
 from raftkafka.cluster.apache_kafka import KAFKA_VERSION
+from tests.advice.previous_versions import VERSIONS
 from tests.advice.programs import APPLICATIONS, DRIVER_OF, DRIVERS, ROOT
 from tests.advice.trials import TRIALS
 
@@ -65,4 +66,4 @@ def test_the_manual_has_the_versions_that_are_tried() -> None:
         *re.findall(r"^(?:confluent-kafka|kafka-python|aiokafka)==(\S+)", (ROOT / "requirements.lock").read_text(), re.MULTILINE),
     ]
     assert len(versions) == 9
-    assert [version for version in versions if version not in manual] == []
+    assert [version for version in (*versions, *VERSIONS) if version not in manual] == []

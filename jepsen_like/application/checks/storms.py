@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 import attrs
 
 from jepsen_like.application import kinds, thresholds
+from jepsen_like.application.checks.stalls.blocks import Blocks
 from jepsen_like.application.findings import Incident, fault_during
 from jepsen_like.application.observations import Connection, Observations, Request, error_name, grouped
 from raftkafka.protocol.api_keys import ApiKey
@@ -24,8 +25,9 @@ class _Storm:
 
 def check_storms(seen: Observations) -> Iterator[Incident]:
     """Yields one incident for each client and second with a storm."""
+    blocks = Blocks(seen)
     for client, requests in grouped(seen.requests, lambda request: request.client).items():
-        storms = [*_retry_storms(requests), *_lookup_storms(seen, requests), *_connection_storms(seen, requests)]
+        storms = [*_retry_storms(requests), *_lookup_storms(seen, requests, blocks), *_connection_storms(seen, requests)]
         by_second = grouped(storms, lambda storm: int(storm.at_s))
         for second in sorted(by_second):
             storm = by_second[second][0]
@@ -48,10 +50,13 @@ def _retry_storms(requests: Sequence[Request]) -> Iterator[_Storm]:
             yield _Storm(at_s=first.at_s, text=text)
 
 
-def _lookup_storms(seen: Observations, requests: Sequence[Request]) -> Iterator[_Storm]:
+def _lookup_storms(seen: Observations, requests: Sequence[Request], blocks: Blocks) -> Iterator[_Storm]:
+    """Leaves out the time in which the run blocked the client, because each of those errors tells it to look for another broker."""
     lookups = [request for request in requests if request.api_key in (ApiKey.METADATA, ApiKey.FIND_COORDINATOR)]
     for burst in _bursts_during_faults(seen, lookups, all_requests=requests):
-        yield _Storm(at_s=burst[0].at_s, text=f"it sent {len(burst)} requests for metadata or a coordinator")
+        connection = burst[0].connection
+        if not blocks.blocked_s(burst[0].at_s, burst[-1].at_s, instance=connection.instance, node_id=connection.broker.node_id):
+            yield _Storm(at_s=burst[0].at_s, text=f"it sent {len(burst)} requests for metadata or a coordinator")
 
 
 def _connection_storms(seen: Observations, requests: Sequence[Request]) -> Iterator[_Storm]:

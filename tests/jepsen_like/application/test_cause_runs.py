@@ -71,3 +71,14 @@ def test_trial_that_never_lands_does_not_pass(tmp_path: Path) -> None:
     done = chaos(tmp_path, "--run", service, *TOPICS, "--plan", str(tmp_path / "plan"))
     assert done.returncode == 3, done.stdout + done.stderr
     assert "DescribeAcls', because the fault missed 3 times" in report_of(tmp_path)["reason"]
+
+
+@pytest.mark.sweep
+def test_plan_gives_the_node_of_each_fault_its_roles(tmp_path: Path) -> None:
+    wanted = [["group-coordinator:billing", "leader:orders:0", "leader:orders:1", "controller"], ["leader:orders:0"]]
+    (tmp_path / "plan").write_text("".join(f"trial\nroles n2 {' '.join(roles)}\n0 ms +500 pause n2\n" for roles in wanted))
+    service = shlex.join([sys.executable, str(Path(__file__).with_name("copy_service.py"))])
+    done = chaos(tmp_path, "--run", service, "--input-topic", "orders", "--output-topic", "invoices", "--plan", str(tmp_path / "plan"))
+    assert done.returncode == 0, done.stdout + done.stderr
+    pauses = [fault for fault in report_of(tmp_path)["faults"] if fault["kind"] == "pause"]
+    assert [*pauses[0]["roles"].values(), *pauses[-1]["roles"].values()] == wanted

@@ -155,6 +155,30 @@ def test_failed_tries_of_the_final_plan_are_counted() -> None:
     assert (experiment.reproduced, experiment.tries) == (1, 3)
 
 
+@pytest.mark.parametrize(
+    "changes", [{"result": Result.UNKNOWN}, {"result": Result.FAILED, "doubts": ["The application ended first."]}, {"faults": {}}]
+)
+def test_try_that_never_reached_its_fault_is_repeated_and_not_counted(changes: dict[str, object]) -> None:
+    error = error_after(50)
+    passed = working().verdict()
+    failed = attrs.evolve(passed, result=Result.FAILED, findings=[error])
+
+    def run_try(wanted: Try, number: int):
+        if number <= 2:
+            return attrs.evolve(passed, **changes)
+        return failed if wanted.faults else passed
+
+    _, experiment = Shrinker(EIGHT_FAULTS, run_try, lambda _: None).shrink(error)
+    assert (experiment.reproduced, experiment.tries, experiment.inconclusive) == (3, 5, 2)
+
+
+def test_fault_gets_no_credit_for_an_error_that_came_before_it() -> None:
+    passed = working().verdict()
+    failed = attrs.evolve(passed, result=Result.FAILED, findings=[attrs.evolve(error_after(None), needs_no_fault=True)])
+    _, experiment = Shrinker(EIGHT_FAULTS, lambda wanted, _: failed if wanted.faults else passed, lambda _: None).shrink(error_after(50))
+    assert (experiment.reproduced, experiment.needs_faults) == (0, False)
+
+
 def test_error_that_never_recurs_keeps_its_short_plan() -> None:
     targets, experiment, try_count = shrunk(error_after(80), lambda *_: False)
     assert (targets, experiment.reproduced, try_count <= MAX_TRIES + COUNTED_TRIES) == (["n8"], 0, True)

@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
+import time
+import timeit
+
+import attrs
 import pytest
 
 from jepsen_like.application.checks.stalls import measure_stalls
 from jepsen_like.application.observations import FaultSpan, MemberAction
 from jepsen_like.application.verdict import Criteria
 from raftkafka.base.errors import ErrorCode
+from raftkafka.cluster.faults.conditions import CLIENTS, Conditions, ResponseRule
+from raftkafka.cluster.faults.interference import updated_interferences
 from raftkafka.protocol.api_keys import ApiKey
 from tests.jepsen_like.application.build import Run
 
@@ -133,3 +139,57 @@ def test_consumer_that_a_former_leader_serves_has_not_stalled() -> None:
         run.fetch(second, second - 12, second - 11)
         run.seen.positions[-1].connection = former
     assert parts(run) == [(0, 1, 0)]
+
+
+def rejecting(**fields: object) -> Conditions:
+    return Conditions(rules={1: ResponseRule(nodes=frozenset([2]), fields={"api_key": ApiKey.METADATA, **fields})})
+
+
+def blocked_until_32_s(conditions: Conditions) -> Run:
+    run = producing()
+    interferences = updated_interferences(updated_interferences((), conditions, now_s=11), Conditions(), now_s=32)
+    run.seen.faults.append(attrs.evolve(run.fault, kind="inject-error", at_s=11, until_s=33, interferences=interferences))
+    return run
+
+
+@pytest.mark.parametrize(
+    ("conditions", "to_notice_s"),
+    [
+        (rejecting(), 3),
+        (rejecting(times=2), 21),
+        (rejecting(skip=2), 5),
+        (rejecting(late_ms=500), 20.5),
+        (rejecting(client_id="other"), 22),
+        (rejecting(api_key=ApiKey.END_TXN), 22),
+        (Conditions(cuts=frozenset([(CLIENTS, 2)])), 2),
+        (Conditions(cuts=frozenset([(CLIENTS, 3)])), 22),
+    ],
+)
+def test_only_time_in_which_the_run_blocked_the_client_is_excused(conditions: Conditions, to_notice_s: float) -> None:
+    run = blocked_until_32_s(conditions)
+    for at_s in (13, 14, 15):
+        run.request(at_s, ApiKey.METADATA)
+    run.send(34, "d", created_s=[10])
+    assert parts(run) == [(2, to_notice_s, 22 - to_notice_s)]
+    assert bool(run.verdict(criteria=Criteria(max_outage_s=10)).findings) == (to_notice_s > 10)
+
+
+@pytest.mark.parametrize(("conditions", "is_storm"), [(rejecting(), False), (Conditions(), True)])
+def test_lookups_that_the_run_provokes_are_no_storm(conditions: Conditions, is_storm: bool) -> None:
+    run = blocked_until_32_s(conditions)
+    for number in range(200):
+        run.request(20 + number / 1000, ApiKey.METADATA)
+    assert ("retry-storm" in run.found()) == is_storm
+
+
+def test_cost_is_linear_in_the_length_of_a_run() -> None:
+    def cpu_s(change_count: int) -> float:
+        run = Run()
+        run.seen.end_s = change_count + 2
+        for second in range(1, change_count + 1):
+            run.elect(second, 1 + second % 3, lost_s=second, epochs=[(0, 0)])
+            run.send(second + 0.1, "a")
+            run.fetch(second + 0.2, second - 1, second)
+        return min(timeit.repeat(lambda: measure_stalls(run.seen), timer=time.process_time, number=1, repeat=3))
+
+    assert cpu_s(1000) < 40 * cpu_s(100)

@@ -18,6 +18,8 @@ KAFKA_PYTHON = "2.3.3"
 AIOKAFKA = "0.14.0"
 KAFKAJS = "1.16.0"
 VERSIONS = (KAFKA, SPRING_BOOT, SPRING_KAFKA, CONFLUENT_KAFKA, KAFKA_PYTHON, AIOKAFKA, KAFKAJS)
+UNAVAILABLE = (("kafka-streams", "close-consumer"),)
+"""The advice for these says that the previous version lacks the remedy."""
 
 _PYTHON_3_9 = ("env", "PYENV_VERSION=3.9", "python3.9")
 _JACKSON = "com.fasterxml.jackson.core:jackson-databind:2.16.2"
@@ -76,7 +78,9 @@ _BUILDS = {
     "kafkajs": _node,
     "java": _java(f"org.apache.kafka:kafka-clients:{KAFKA}"),
     "spring": _java(
-        f"org.springframework.boot:spring-boot-starter:{SPRING_BOOT}", f"org.springframework.kafka:spring-kafka:{SPRING_KAFKA}"
+        f"org.springframework.boot:spring-boot-starter:{SPRING_BOOT}",
+        f"org.springframework.kafka:spring-kafka:{SPRING_KAFKA}",
+        "org.slf4j:slf4j-api:2.0.17",
     ),
     "kafka-streams": _java(f"org.apache.kafka:kafka-streams:{KAFKA}"),
     "kafka-connect": _connect,

@@ -14,7 +14,7 @@ import pytest
 
 from jepsen_like.application.libraries import REMEDIES, framework_of, libraries_of
 from tests.advice.bench import Session
-from tests.advice.previous_versions import PREVIOUS_DRIVER_OF
+from tests.advice.previous_versions import PREVIOUS_DRIVER_OF, UNAVAILABLE
 from tests.advice.programs import DRIVER_OF
 from tests.advice.test_table import needs_trial
 from tests.advice.trials import TRIALS
@@ -36,7 +36,7 @@ def cases() -> list[object]:
         if library != SAMPLED_LIBRARY:
             marks.append(pytest.mark.sweep)
         for remedy, lines in REMEDIES.items():
-            if library in lines and needs_trial(lines[library]):
+            if library in lines and needs_trial(lines[library]) and not (IS_PREVIOUS and (library, remedy) in UNAVAILABLE):
                 found.append(pytest.param(library, remedy, marks=marks, id=f"{library}-{remedy}"))
     return found
 

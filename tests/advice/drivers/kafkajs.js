@@ -4,6 +4,7 @@ const { Kafka, Partitioners, logLevel } = require("kafkajs");
 
 const VALUES = ["0", "1", "2", "3", "4"];
 const LAST = "4";
+const IS_VERSION_1 = require("kafkajs/package.json").version.startsWith("1.");
 const declarations = fs.readFileSync(require.resolve("kafkajs/types/index.d.ts"), "utf8");
 
 // Evaluates the settings of a place. kafkajs ignores an unknown name, so the names are compared with its type declarations.
@@ -16,7 +17,8 @@ function options(job, place) {
 }
 
 function newClient(job) {
-  return new Kafka({ brokers: job.bootstrap.split(","), clientId: job.name, logLevel: logLevel.WARN, ...options(job, "client") });
+  const advised = { ...(IS_VERSION_1 && { enforceRequestTimeout: true }), ...options(job, "client") };
+  return new Kafka({ brokers: job.bootstrap.split(","), clientId: job.name, logLevel: logLevel.WARN, ...advised });
 }
 
 async function withProducer(job, more, work) {

@@ -9,6 +9,7 @@ from contextlib import closing, contextmanager
 from typing import Any
 
 from kafka import ConsumerRebalanceListener, KafkaAdminClient, KafkaConsumer, KafkaProducer, OffsetAndMetadata, TopicPartition
+from kafka.admin import NewTopic
 from kafka.errors import CommitFailedError, KafkaError, NoOffsetForPartitionError, OffsetOutOfRangeError, RebalanceInProgressError
 
 from tests.advice.drivers.jobs import BATCH_GAP_S, LAST, VALUES, Job, read_jobs, run_jobs
@@ -120,7 +121,10 @@ def revoke(job: Job) -> None:
 def try_to_commit_transaction(producer: KafkaProducer, consumer: KafkaConsumer) -> bool:
     offsets = {partition: OffsetAndMetadata(consumer.position(partition), "", -1) for partition in consumer.assignment()}
     try:
-        producer.send_offsets_to_transaction(offsets, consumer.group_metadata())
+        if hasattr(consumer, "group_metadata"):
+            producer.send_offsets_to_transaction(offsets, consumer.group_metadata())
+        else:
+            producer.send_offsets_to_transaction(offsets, consumer.config["group_id"])
     except CommitFailedError:
         return False
     producer.commit_transaction()
@@ -149,7 +153,7 @@ def create(job: Job) -> None:
     name = f"{job.name}-new"
     partitions = 1
     with closing(KafkaAdminClient(**arguments(job, "admin"))) as admin:
-        admin.create_topics({name: {"num_partitions": partitions, "replication_factor": 3}})
+        admin.create_topics([NewTopic(name, num_partitions=partitions, replication_factor=3)])
 
 
 if __name__ == "__main__":

@@ -30,7 +30,7 @@ def report_of(verdict: Verdict) -> Report:
 
 def losing(client: str = "app") -> Report:
     run = Run()
-    run.seen.traits[client] = {"library": {"librdkafka 2.16"}}
+    run.seen.traits[client] = {"library": {"librdkafka 2.16"}, "acks": {"1"}}
     run.send(10.1, "a", acks=1, client=client)
     run.elect(11, 2, keeps=0)
     return report_of(run.verdict())
@@ -100,7 +100,7 @@ def test_report_explains_why_a_client_id_does_not_allow_a_finding_of_the_applica
 
 def test_advice_has_the_settings_of_the_recognized_library_only() -> None:
     run = Run()
-    run.seen.traits["app"] = {"library": {"kgo 1.22"}}
+    run.seen.traits["app"] = {"library": {"kgo 1.22"}, "acks": {"1"}}
     run.send(10.1, "a", acks=1)
     run.elect(11, 2, keeps=0)
     text = report_text(report_of(run.verdict()))
@@ -109,7 +109,7 @@ def test_advice_has_the_settings_of_the_recognized_library_only() -> None:
 
 def test_a_framework_gets_its_own_setting_names_instead_of_those_of_its_library() -> None:
     run = Run()
-    run.seen.traits["app"] = {"library": {"apache-kafka-java 4.3.1"}}
+    run.seen.traits["app"] = {"library": {"apache-kafka-java 4.3.1"}, "acks": {"1"}}
     run.seen.logged_frameworks = {"spring"}
     run.send(10.1, "a", acks=1)
     run.elect(11, 2, keeps=0)

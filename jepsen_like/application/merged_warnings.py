@@ -51,7 +51,7 @@ def with_merged_warnings(findings: Sequence[Finding]) -> list[Finding]:
 def _event_of(incident: Incident) -> Hashable | None:
     if incident.fault is None or incident.only_follows_fault:
         return None
-    return incident.fault
+    return incident.fault.trial or incident.fault
 
 
 def _rank(warning: Finding) -> int:

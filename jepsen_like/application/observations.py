@@ -291,6 +291,8 @@ class FaultSpan:
     until_s: float
     nodes: tuple[int, ...] = ()
     roles: tuple[NodeRoles, ...] = attrs.field(default=(), eq=False)
+    is_preparation: bool = False
+    """Whether it only gave the nodes their roles for the next fault."""
     interferences: tuple[Interference, ...] = attrs.field(default=(), eq=False)
     instance: int | None = None
     """The instance that it killed, restarted or paused."""

@@ -174,12 +174,17 @@ def _duration_of_faults_s(verdict: Verdict) -> float:
 def _why_inconclusive(verdict: Verdict, error: Finding, faults: Faults) -> str | None:
     """Returns why a try counts neither for nor against its plan, or None if it counts."""
     if _shows(verdict, error):
-        return "The error came before the first fault." if faults and _shows_without_fault(verdict, error) else None
+        if faults and _shows_without_fault(verdict, error):
+            return "The error came before the first fault."
+        began_after = [fault for other in verdict.errors if other.kind.title == error.kind.title for fault, _ in other.faults]
+        if all(fault is not None and fault.is_preparation for fault in began_after):
+            return "The error came before the fault, at the elections that gave the nodes their roles."
+        return None
     if verdict.result is Result.UNKNOWN:
         return verdict.reason
     if verdict.doubts:  # Without its other error, the try would have been unknown.
         return verdict.doubts[0]
-    if faults and all(fault.missed for fault in verdict.faults):
+    if faults and all(fault.missed or fault.is_preparation for fault in verdict.faults):
         return "It never reached the moment of its fault."
     return None
 

@@ -55,7 +55,7 @@ def with_errors(result: TrialResult, errors: Iterable[Finding]) -> TrialResult:
     """Returns the result as failed if one of the errors began in its trial. A loss often shows only at the end of the run."""
     titles = []
     for error in errors:
-        if any(fault is not None and fault.trial == result.name for fault, _ in error.faults):
+        if not error.needs_no_fault and any(fault is not None and fault.trial == result.name for fault, _ in error.faults):
             titles.append(error.kind.title)
     if not titles:
         return result

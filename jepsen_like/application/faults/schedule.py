@@ -22,6 +22,7 @@ from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.printable import printable
 from raftkafka.cluster.faults.active_fault import ActiveFault, FaultRecord
 from raftkafka.cluster.faults.plans import Step
+from raftkafka.cluster.faults.roles import NodeRoles
 from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.threads import BackgroundThread
 from raftkafka.faults.kinds import MOMENTS
@@ -114,7 +115,9 @@ class FaultSchedule:
         self._began_s = time.time()
         self._stop = threading.Event()
         # One nemesis numbers all faults. The number names a fault's counter file, so two faults must never share it.
-        self._nemesis = Nemesis(cluster=cluster, plan=(), recording=_Clock(watch.course.start_s), stop=self._stop, actions=actions)
+        self._nemesis = Nemesis(
+            cluster=cluster, plan=(), recording=_Clock(watch.course.start_s), stop=self._stop, actions=actions, records_roles=True
+        )
         self._threads: list[BackgroundThread] = []
         self._shown_count = 0
 
@@ -200,6 +203,20 @@ class FaultSchedule:
         self._show_progress()
         self._note_faults()
 
+    def assign_roles(self, trial: Trial, roles: Sequence[NodeRoles]) -> Trial:
+        """Gives the nodes these roles, and returns the trial as it applies to this cluster. Raises `ClusterError`."""
+        self.attempts.append((time.time(), trial))
+        try:
+            assignment = self._nemesis.assign_roles(roles)
+        finally:
+            self._show_progress()
+            self._note_faults()
+
+        def renumbered(steps: Sequence[Step]) -> list[Step]:
+            return [attrs.evolve(step, fault=assignment.renumbered(step.fault)) for step in steps]
+
+        return attrs.evolve(trial, steps=renumbered(trial.steps), meanwhile=renumbered(trial.meanwhile))
+
     def note(self, text: str) -> None:
         """Adds a line to the fault log."""
         self._nemesis.note(text)
@@ -253,7 +270,9 @@ def _span_of(record: FaultRecord, trial_name: str) -> FaultSpan:
     return FaultSpan(
         trial=trial_name,
         kind=record.kind,
-        text=record.text,
+        text=record.text_with_roles,
+        roles=record.roles,
+        is_preparation=record.is_preparation,
         at_s=record.began_s,
         until_s=record.recovered_s or time.time(),
         nodes=record.nodes,

@@ -29,6 +29,7 @@ from jepsen_like.application.settings import Application
 from jepsen_like.application.trial_results import TrialOutcome, TrialResult
 from jepsen_like.application.verdict import Criteria, Ending, Reason
 from raftkafka.cluster.faults.plans import Step
+from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.nodes import Nodes
 
 FOLLOWER_FETCH_TIMEOUT_S = 15.0
@@ -74,7 +75,7 @@ class TrialRunner:
                 steps = self._aimed_at_serving_follower(steps)
                 if not steps:
                     return trial.result(TrialOutcome.NOT_TESTED, "no consumer fetched from a follower at that time")
-            if (result := self._attempt(attrs.evolve(trial, steps=steps))) is not None:
+            if (result := self._attempt_with_roles(attrs.evolve(trial, steps=steps))) is not None:
                 return result
         reason = f"the fault missed {counted(trial.attempts, 'time')}"
         if len(course.skipped_faults) > earlier_skip_count:
@@ -82,6 +83,25 @@ class TrialRunner:
         if trial.is_essential:
             self._ending.omit(Reason.UNMET, f"The run could not test {trial.purpose}, because {reason}.")
         return trial.result(TrialOutcome.NOT_TESTED, reason)
+
+    def _attempt_with_roles(self, trial: Trial) -> TrialResult | None:
+        """Makes an attempt when the nodes have the roles that a plan gives them, and the application has found the new leaders."""
+        line = trial.steps[0].trial
+        if line is None or not line.roles:
+            return self._attempt(trial)
+        earlier_count = len(self._watch.course.faults)
+        try:
+            trial = self._schedule.assign_roles(trial, line.roles)
+        except ClusterError as error:
+            reason = f"the nodes could not get their roles ({str(error).removesuffix('.')})"
+            self._ending.omit(Reason.UNMET, f"The run could not test {trial.purpose}, because {reason}.")
+            return trial.result(TrialOutcome.NOT_TESTED, reason)
+        for elections in self._watch.course.faults[earlier_count:]:
+            state = self._recovery.measure(Wait(fault_s=elections.at_s, needs_commits=True))
+            if isinstance(state, Recovery) and not state.has_resumed:
+                self._ending.recoveries.append(state)
+                return self._stalled(trial, state)
+        return self._attempt(trial)
 
     def _attempt(self, trial: Trial) -> TrialResult | None:
         """Injects a trial once, and waits for the application. Returns None if the trial has missed, and may be repeated."""

@@ -16,5 +16,6 @@ Read in this order:
 - `diagnosis`: guesses at causes, and never changes the verdict. `coverage`, `client_sections` and `chart_data` have the rest of the result.
 - `short_plans` picks the faults after which an error began, and `shrinking` tests by experiment which of them it needs.
 - `findings` and `kinds`: what a check reports, and its advice. `libraries` words it for each client library and framework.
+  `advised_settings` leaves out what a client has already, and `merged_warnings` gives one warning for each event.
 - `reports`: the summary, text, HTML, JSON and JUnit XML.
 """

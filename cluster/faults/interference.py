@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import os
 from collections.abc import Iterator, Sequence
 
 import attrs
@@ -24,6 +25,10 @@ class Interference:
     delay_s: float = 0.0
     at_s: float = attrs.field(eq=False)
     until_s: float = attrs.field(default=math.inf, eq=False)
+    counter_file: str = ""
+    """The file to which the nodes append one byte for each matching request."""
+    last_match_s: float | None = attrs.field(default=None, eq=False)
+    """When the last matching request came, if the rule has ended and has affected any."""
 
 
 def updated_interferences(earlier: Sequence[Interference], conditions: Conditions, *, now_s: float) -> tuple[Interference, ...]:
@@ -34,9 +39,19 @@ def updated_interferences(earlier: Sequence[Interference], conditions: Condition
         if interference.until_s == math.inf and interference in wanted:
             wanted.remove(interference)
             updated.append(interference)
+        elif interference.until_s == math.inf:
+            updated.append(attrs.evolve(interference, until_s=now_s, last_match_s=_last_match_s(interference)))
         else:
-            updated.append(attrs.evolve(interference, until_s=min(interference.until_s, now_s)))
+            updated.append(interference)
     return (*updated, *wanted)
+
+
+def _last_match_s(interference: Interference) -> float | None:
+    try:
+        status = os.stat(interference.counter_file)
+    except OSError:
+        return None
+    return status.st_mtime if status.st_size > interference.skip else None
 
 
 def _interferences_of(conditions: Conditions, now_s: float) -> Iterator[Interference]:
@@ -50,6 +65,7 @@ def _interferences_of(conditions: Conditions, now_s: float) -> Iterator[Interfer
             topic=rule.fields.get("topic"),
             skip=rule.fields.get("skip", 0),
             times=rule.fields.get("times"),
+            counter_file=rule.fields.get("tally") or "",
             delay_s=rule.fields.get("late_ms", 0) / 1000,
             at_s=now_s,
         )

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import os
 import time
 import timeit
+from pathlib import Path
 
 import attrs
 import pytest
@@ -180,6 +182,15 @@ def test_lookups_that_the_run_provokes_are_no_storm(conditions: Conditions, is_s
     for number in range(200):
         run.request(20 + number / 1000, ApiKey.METADATA)
     assert ("retry-storm" in run.found()) == is_storm
+
+
+def test_rejections_of_an_api_that_is_not_recorded_are_excused_until_the_last_one(tmp_path: Path) -> None:
+    counter = tmp_path / "counter"
+    counter.write_bytes(b"...")
+    os.utime(counter, (30, 30))
+    run = blocked_until_32_s(rejecting(api_key=ApiKey.OFFSET_FOR_LEADER_EPOCH, tally=str(counter)))
+    run.send(34, "d", created_s=[10])
+    assert parts(run) == [(2, 4, 18)]
 
 
 def test_cost_is_linear_in_the_length_of_a_run() -> None:

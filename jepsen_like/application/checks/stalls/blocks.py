@@ -18,11 +18,11 @@ from raftkafka.protocol.api_keys import ApiKey
 
 @attrs.frozen(kw_only=True)
 class _Block:
-    """Either one instance could not work, or no instance could reach some nodes."""
+    """Either one instance could not work, or no instance could use some nodes."""
 
     period: Period
     instance: int | None = None
-    unreachable_nodes: frozenset[int] = frozenset()
+    unusable_nodes: frozenset[int] = frozenset()
 
 
 class Blocks:
@@ -36,18 +36,22 @@ class Blocks:
     def blocked_s(self, begin_s: float, end_s: float, *, instance: int, node_id: int) -> float:
         """Returns for how much of a period the run kept an instance from working with a node."""
         blocks = self._blocks.overlapping(begin_s, end_s)
-        periods = [block.period for block in blocks if block.instance == instance or node_id in block.unreachable_nodes]
+        periods = [block.period for block in blocks if block.instance == instance or node_id in block.unusable_nodes]
         return covered_s(periods, begin_s, end_s)
 
 
 def _blocks_of(seen: Observations, interference: Interference) -> Iterator[_Block]:
     """A block lasts from the instance's first affected request until a retry could have succeeded."""
     if interference.api_key is None:
-        yield _Block(period=(interference.at_s, interference.until_s), unreachable_nodes=interference.nodes)
+        yield _Block(period=(interference.at_s, interference.until_s), unusable_nodes=interference.nodes)
         return
     begin = bisect_left(seen.requests, interference.at_s, key=lambda request: request.at_s)
     end = bisect_left(seen.requests, interference.until_s, key=lambda request: request.at_s)
     matching = [request for request in seen.requests[begin:end] if _matches(seen, request, interference)]
+    if not matching and interference.last_match_s is not None:
+        # The brokers do not record every API, for example not OffsetForLeaderEpoch. The rule's counter does not tell who sent them.
+        period = (interference.at_s, interference.last_match_s + interference.delay_s)
+        yield _Block(period=period, unusable_nodes=interference.nodes)
     affected = matching[interference.skip :][: interference.times]
     for instance, requests in grouped(affected, lambda request: request.connection.instance).items():
         if interference.delay_s:

@@ -191,7 +191,7 @@ class Suspicions:
         is_stall = finding.kind.name == kinds.STOPPED_WORKING.name
         what = finding.example if is_stall else f"{attrs.evolve(finding, count=count).summary}."
         text = f"SUSPECTED {finding.kind.title}: {what}"
-        if fault is not None:
+        if fault is not None and not finding.needs_no_fault:
             text += f" It began after the fault at {fault.at_s - self._watch.course.start_s:.1f} s: {fault.text}."
         return text
 
@@ -201,4 +201,4 @@ def _titles_of(suspected: Suspected) -> set[str]:
 
 
 def _key_of(finding: Finding, fault: FaultSpan | None) -> _Key:
-    return _Key(finding.kind.title, fault.at_s if fault else None)
+    return _Key(finding.kind.title, fault.at_s if fault and not finding.needs_no_fault else None)

@@ -28,7 +28,7 @@ from jepsen_like.application.verdict import Criteria, Ending
 from jepsen_like.application.window import Window, snapshot_of
 from raftkafka.cluster.threads import BackgroundThread
 
-MIN_PAUSE_S = 1.0
+MIN_PAUSE_S = 2.0
 WINDOW_STEP_S = 15.0
 """The window advances by at least this much at a time."""
 _NEIGHBORS_S = 2.0

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import subprocess
 import sys
+import time
 from pathlib import Path
 from typing import cast
 
@@ -12,6 +13,7 @@ import pytest
 from jepsen_like.application import thresholds
 from jepsen_like.application.capture_files import LiveCaptures, decode_captures, read_captures
 from jepsen_like.application.observations import Broker
+from jepsen_like.application.window import Window
 from raftkafka.base.errors import DiskError, ErrorCode
 from raftkafka.broker.node import BrokerNode
 from raftkafka.protocol.api_keys import ApiKey
@@ -141,6 +143,22 @@ def test_listener_tells_the_instances_from_each_other_and_from_the_run(tmp_path:
             assert [(each.client, each.is_acknowledged) for each in seen.sends] == [("test (instance 2)", True)] * count
     seen = read_captures(tmp_path, {"OTHER": 1})
     assert (seen.requests, seen.sends, len(seen.inputs)) == ([], [], 2)
+
+
+def test_forgotten_batches_count_towards_the_limit_and_can_be_read_again(tmp_path: Path) -> None:
+    live = LiveCaptures(tmp_path, {"PLAINTEXT": 1}, kept_topics=())
+    for start_count in (1, 2):  # Each start of a node adds a file.
+        one, _ = captured(tmp_path)
+        for _ in range(3):
+            one.request(produce_request(), ProduceResponse, version=9)
+        with live.now() as seen:
+            assert len(seen.sends) == 3 * start_count
+    live.narrow(Window(baseline_end_s=0, since_s=time.time()))
+    with live.now() as seen:
+        assert (len(seen.requests), seen.item_count) == (1, 12)
+    live.forget()
+    with live.now() as seen:
+        assert (len(seen.requests), seen.item_count) == (6, 12)
 
 
 def test_missing_directory_is_reported(tmp_path: Path) -> None:

@@ -1,0 +1,234 @@
+"""The work during a run follows the new events, and forgetting the old ones changes no result. The tests count work, and time nothing."""
+
+from __future__ import annotations
+
+import contextlib
+import sys
+import threading
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+import time_machine
+
+from jepsen_like.application import kinds
+from jepsen_like.application.analysis import Suspected
+from jepsen_like.application.checks.retries import check_order
+from jepsen_like.application.findings import Finding
+from jepsen_like.application.inputs.ledger import FedInput
+from jepsen_like.application.inputs.settings import Input, InputRecord
+from jepsen_like.application.live.flow import Flow
+from jepsen_like.application.live.watch import Watch
+from jepsen_like.application.logs import Logs
+from jepsen_like.application.observations import End, Observations, Process
+from jepsen_like.application.open_transactions import has_open_transaction
+from jepsen_like.application.outputs.settings import Guarantee, Outputs
+from jepsen_like.application.running import suspicions
+from jepsen_like.application.verdict import Criteria
+from tests.jepsen_like.application.build import Run
+from tests.jepsen_like.application.pipelines import verdict, write
+
+EVENT_LISTS = ("requests", "sends", "inputs", "markers", "positions", "deliveries", "lookups", "commits", "member_events", "leaderships")
+ALWAYS_DUE = SimpleNamespace(is_due=True, working=contextlib.nullcontext)
+
+
+def lines_executed_by(work: Callable[[], object]) -> int:
+    count = 0
+
+    def trace(*_):
+        nonlocal count
+        count += 1
+        return trace
+
+    previous = sys.gettrace()
+    sys.settrace(trace)
+    try:
+        work()
+    finally:
+        sys.settrace(previous)
+    return count
+
+
+class Captures:
+    """Reads a `Run` as `LiveCaptures` reads the files."""
+
+    def __init__(self, run: Run) -> None:
+        self._run = run
+        self.forget()
+
+    def forget(self) -> None:
+        self.seen = Observations()
+        self._read_counts = dict.fromkeys(EVENT_LISTS, 0)
+
+    def narrow(self, window) -> None:
+        window.apply_to(self.seen)
+
+    def now(self):
+        for name in EVENT_LISTS:
+            new = getattr(self._run.seen, name)[self._read_counts[name] :]
+            getattr(self.seen, name).extend(new)
+            self._read_counts[name] += len(new)
+        return contextlib.nullcontext(self.seen)
+
+
+class Service:
+    """A run in progress, whose service copies one input each second."""
+
+    def __init__(self, clock: time_machine.Traveller) -> None:
+        self.run = Run()
+        self.notes: list[str] = []
+        self.captures = Captures(self.run)
+        self.watch = Watch(self.captures, SimpleNamespace(processes=self.run.seen.processes), None)
+        outputs = Outputs(topics=["invoices"], guarantee=Guarantee.EXACTLY_ONCE)
+        self.flow = Flow(Input(topic="orders"), outputs, launcher=None, watch=self.watch, bootstrap="", scratch=Path(), faults_s=1)
+        schedule = SimpleNamespace(is_idle=True, spans=lambda: self.run.seen.faults, note=self.notes.append)
+        self.suspicions = suspicions.Suspicions(self.watch, self.flow, schedule, Criteria(outputs=outputs))
+        self._clock = clock
+        self.run.join(0)
+
+    def step(self, *, copies: int = 1, **options) -> FedInput:
+        self._clock.shift(1)
+        now_s = time.time()
+        offset = self.run.end_offset
+        record_id = str(900_000_001 + offset)
+        self.flow.feeder.ledger.add(InputRecord(record_id))
+        self.flow.feeder.ledger.accept(record_id)
+        self.run.feed(now_s, [record_id])
+        self.run.fetch(now_s, offset, offset + 1)
+        for _ in range(copies):
+            write(self.run, now_s, record_id, **options)
+        self.run.commit(now_s, offset + 1)
+        self.flow.refresh()
+        self.suspicions.look_if_due()
+        return FedInput(id=record_id)
+
+    def work(self, seconds: int) -> None:
+        for _ in range(seconds):
+            self.step()
+
+
+@pytest.fixture
+def service(monkeypatch: pytest.MonkeyPatch) -> Iterator[Service]:
+    def without_thread(target, *, args, name):
+        return SimpleNamespace(start=lambda: target(*args), is_alive=lambda: False)
+
+    monkeypatch.setattr(suspicions, "Throttle", lambda **_: ALWAYS_DUE)
+    monkeypatch.setattr(suspicions, "BackgroundThread", without_thread, raising=False)
+    with time_machine.travel(0, tick=False) as clock:
+        yield Service(clock)
+
+
+def test_work_and_kept_observations_do_not_grow(service: Service) -> None:
+    service.work(100)
+    early_lines = lines_executed_by(lambda: service.work(16))
+    early_count = len(service.captures.seen.requests)
+    service.work(128)
+    assert lines_executed_by(lambda: service.work(16)) < 1.1 * early_lines
+    assert len(service.captures.seen.requests) < 1.1 * early_count
+    assert (service.captures.seen.item_count, service.notes) == (service.run.seen.item_count, [])
+
+
+def test_previous_trial_and_baseline_are_kept(service: Service) -> None:
+    service.watch.course.trial_began_s += [10, 41, 50]
+    service.work(140)
+    times_s = {send.at_s for send in service.captures.seen.sends}
+    assert times_s >= {*range(1, 10), *range(41, 141)}
+    assert 20 not in times_s
+
+
+@pytest.mark.parametrize(("copies", "title"), [(0, "input-lost"), (2, "input-repeated")])
+def test_late_error_is_suspected_once_and_not_withdrawn_when_it_is_forgotten(service: Service, copies: int, title: str) -> None:
+    service.work(100)
+    service.step(copies=copies)
+    service.work(90)
+    assert [note.split(":")[0] for note in service.notes] == [f"SUSPECTED {title}"]
+    assert not service.suspicions.current.findings
+    service.suspicions.look_at_whole_run()
+    assert [finding.kind.title for finding in service.suspicions.current.findings] == [title]
+
+
+def test_fail_fast_keeps_the_evidence_until_the_output_arrives(service: Service) -> None:
+    service.suspicions.keeps_evidence = True
+    service.work(20)
+    late = service.step(copies=0)
+    service.work(90)
+    assert service.suspicions.current.lost_ids == [late.id]
+    write(service.run, time.time(), late.id)
+    service.work(4)
+    assert service.notes[1:] == ["no longer suspected: input-lost"]
+
+
+def test_catch_up_awaits_exactly_the_forgotten_loss(service: Service) -> None:
+    service.work(20)
+    lost = service.step(copies=0)
+    service.work(90)
+    service.watch.recall()
+    service.flow.refresh()
+    with service.watch.now() as seen:
+        assert [fed.id for fed in service.flow.awaited(seen, Logs(seen))] == [lost.id]
+
+
+def test_old_transaction_stays_open_and_completes_its_input_when_it_commits(service: Service) -> None:
+    service.work(20)
+    fed = service.step(is_transactional=True, sequence=0)
+    service.run.seen.processes += [Process(instance=1, at_s=0, until_s=21.5, end=End.KILLED), Process(instance=1, at_s=22)]
+    service.work(110)
+    with service.watch.now() as seen:
+        seen.transaction_timeouts_s["app"] = 900
+        assert seen.complete_since_s > 22
+        assert has_open_transaction(seen, time.time())
+    assert service.flow.completed_s(fed) is None
+    service.run.end_transaction(time.time(), commits=True)
+    service.step()
+    assert service.flow.completed_s(fed) == 21
+
+
+def test_window_that_looks_like_an_error_is_not_used(service: Service, monkeypatch: pytest.MonkeyPatch) -> None:
+    error = Suspected(findings=[Finding(kind=kinds.DUPLICATED, client=None, count=1, faults=[(None, 1)], example="")])
+    monkeypatch.setattr(suspicions, "suspect", lambda seen, *_: error if 0 < seen.complete_since_s < 40 else Suspected())
+    service.work(110)
+    assert (service.notes, service.captures.seen.complete_since_s >= 40) == ([], True)
+
+
+def test_poll_does_not_wait_for_a_look(service: Service, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.undo()
+    poll_has_returned = threading.Event()
+    look_has_ended = threading.Event()
+
+    def slow_suspect(*_) -> Suspected:
+        poll_has_returned.wait(10)
+        look_has_ended.set()
+        return Suspected()
+
+    monkeypatch.setattr(suspicions, "suspect", slow_suspect)
+    service.work(2)
+    assert not look_has_ended.is_set()
+    poll_has_returned.set()
+    assert look_has_ended.wait(10)
+
+
+def test_analysis_of_many_lost_inputs_is_linear() -> None:
+    def cost_of(count: int) -> int:
+        run = Run()
+        ids = [str(900_000_001 + number) for number in range(count)]
+        for offset, record_id in enumerate(ids):
+            run.feed(20, [record_id])
+            run.fetch(20, offset, offset + 1)
+        write(run, 21, ids[-1])
+        run.commit(22, count)
+        return lines_executed_by(lambda: verdict(run, fed=dict.fromkeys(ids, 20.0)))
+
+    assert cost_of(600) < 4.4 * cost_of(150)
+
+
+def test_check_of_many_dropped_records_is_linear() -> None:
+    def cost_of(count: int) -> int:
+        run = Run()
+        for number in range(count):
+            run.send(20, [f"dropped {number}"], key=b"k", error=6, stored=False)
+            run.send(20, [f"stored {number}"], key=b"k")
+        return lines_executed_by(lambda: list(check_order(run.seen, Logs(run.seen))))
+
+    assert cost_of(400) < 4.4 * cost_of(100)

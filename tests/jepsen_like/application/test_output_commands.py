@@ -1,0 +1,64 @@
+"""An output command prints all its records each time. The run searches only the new lines, and does not pause while it needs them."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from types import SimpleNamespace
+from unittest import mock
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from jepsen_like.application.inputs.ids import IdFinder
+from jepsen_like.application.outputs import commands
+from jepsen_like.application.outputs.appearances import Appearance, Position
+from jepsen_like.application.outputs.printout import Printout
+from raftkafka.cluster.waiting import wait_until
+from tests.jepsen_like.application.pipelines import IDS, A, B, C
+
+LINES = st.lists(st.lists(st.sampled_from([*IDS, "other"]), max_size=3).map(" ".join).map(str.encode), max_size=6)
+EMPTY = Printout("out", dict.fromkeys(IDS, 0.0))
+
+
+@given(st.lists(LINES, max_size=5), st.sampled_from([0, 2]))
+def test_each_printout_equals_a_search_of_all_its_lines(printouts: list[list[bytes]], late_report_s: float) -> None:
+    finder = IdFinder(IDS)
+    before = EMPTY
+    for now_s, lines in enumerate(printouts):
+        expected: dict[str, list[Appearance]] = {}
+        for number, line in enumerate(lines, 1):
+            for rank, (record_id, count) in enumerate(finder.count(line).items()):
+                expected.setdefault(record_id, []).append(Appearance("out", None, Position(number, rank), count, hash(line), 0.0))
+        after = before.followed_by(lines, finder, now_s=now_s, late_report_s=late_report_s)
+        assert dict(after) == expected
+        for unchanged in set(IDS) - after.changed_ids:
+            assert sorted(each.content for each in before.get(unchanged, ())) == sorted(each.content for each in after.get(unchanged, ()))
+        before = after
+
+
+def test_id_that_is_reported_after_it_was_printed_is_found() -> None:
+    finder = IdFinder()
+    printout = EMPTY.followed_by([A.encode()], finder, now_s=0, late_report_s=10)
+    finder.add(A)
+    assert A in printout.followed_by([A.encode()], finder, now_s=60, late_report_s=10)
+
+
+def test_awaited_command_runs_again_at_once_and_only_its_new_line_is_searched(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def start(file: Path) -> SimpleNamespace:
+        file.write_text(f"{B}\n{C}\n{A}\n" if reader.read_s else f"{A}\n{B}\n")
+        return SimpleNamespace(complete=lambda _: None, kill=lambda: None)
+
+    def has_read_again() -> bool:
+        reader.hurry()
+        return C in reader.printout
+
+    monkeypatch.setattr(commands, "MIN_PAUSE_S", 3600)
+    finder = mock.Mock(wraps=IdFinder(IDS))
+    reader = commands.CommandReader("out", start, finder, tmp_path / "output")
+    reader.follow()
+    try:
+        wait_until(has_read_again)
+    finally:
+        reader.stop_following()
+    assert finder.count.call_count == 3

@@ -81,6 +81,7 @@ class LiveCaptures:
         with self._lock:
             seen = self._reader.observations()
             window.apply_to(seen)
+            self._reader.forget_unanswered(window.since_s)
             self._other_bytes = sum(len(send.batch) for send in seen.sends if send.partition.topic not in self._kept_topics)
 
     def forget(self) -> None:

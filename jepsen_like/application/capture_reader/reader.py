@@ -72,6 +72,13 @@ class CaptureReader:
         self._leaders.end_replaced_leaderships()
         return self._seen
 
+    def forget_unanswered(self, before_s: float) -> None:
+        """Lets go of the old requests with acks=0. They get no response, and would keep their batches until their connection closes."""
+        for of_connection in self._pending.values():
+            for correlation_id, pending in list(of_connection.items()):
+                if pending.request.at_s < before_s and any(not send.acks for send in pending.sends.values()):
+                    self._producing.abandon(of_connection.pop(correlation_id))
+
     def _read_entry(self, broker: Broker, entry: Entry) -> None:
         connection = self._open.get((broker, entry.connection)) or Connection(broker, entry.connection)
         match entry.kind:

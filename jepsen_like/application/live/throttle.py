@@ -14,8 +14,9 @@ PAUSE_PER_ELAPSED_TIME = 3
 class Throttle:
     """Tells when the work is due again."""
 
-    def __init__(self, *, min_pause_s: float = 0.0) -> None:
+    def __init__(self, *, min_pause_s: float = 0.0, pause_per_cpu_time: float = PAUSE_PER_CPU_TIME) -> None:
         self._min_pause_s = min_pause_s
+        self._pause_per_cpu_time = pause_per_cpu_time
         self._due_s = 0.0
 
     @property
@@ -28,6 +29,6 @@ class Throttle:
         began_s = time.monotonic()
         began_cpu_s = time.thread_time()
         yield
-        pause_for_cpu_s = PAUSE_PER_CPU_TIME * (time.thread_time() - began_cpu_s)
+        pause_for_cpu_s = self._pause_per_cpu_time * (time.thread_time() - began_cpu_s)
         pause_for_waiting_s = PAUSE_PER_ELAPSED_TIME * (time.monotonic() - began_s)
         self._due_s = time.monotonic() + max(self._min_pause_s, pause_for_cpu_s, pause_for_waiting_s)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import subprocess
 import sys
 import time
+import weakref
 from pathlib import Path
 from typing import cast
 
@@ -159,6 +160,18 @@ def test_forgotten_batches_count_towards_the_limit_and_can_be_read_again(tmp_pat
     live.forget()
     with live.now() as seen:
         assert (len(seen.requests), seen.item_count) == (6, 12)
+
+
+def test_forgotten_batch_with_acks_0_is_freed_although_its_connection_stays_open(tmp_path: Path) -> None:
+    one, _ = captured(tmp_path)
+    connection = one.connect()
+    for correlation_id in (1, 2):
+        one.send(connection, encode_request(ApiKey.PRODUCE, 9, correlation_id, "test", produce_request(acks=0))[4:])
+    live = LiveCaptures(tmp_path, {"PLAINTEXT": 1}, kept_topics=())
+    with live.now() as seen:
+        first = weakref.ref(seen.sends[0])
+    live.narrow(Window(baseline_end_s=0, since_s=time.time()))
+    assert first() is None
 
 
 def test_missing_directory_is_reported(tmp_path: Path) -> None:

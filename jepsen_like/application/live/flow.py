@@ -30,6 +30,7 @@ from jepsen_like.application.pipeline import Pipeline
 from jepsen_like.application.processes.command import Command
 from jepsen_like.application.processes.launcher import Launcher
 
+MAX_REFRESH_PAUSE_S = 0.5
 LATE_REPORT_S = 10.0
 """An input command may report a made id this long after the id has reached an output topic. The final analysis has no such limit."""
 
@@ -57,7 +58,7 @@ class Flow:
         self._launcher = launcher
         self._watch = watch
         self._judged: Sequence[FedInput] | None = None
-        self._refreshes = Throttle()
+        self._refreshes = Throttle(max_pause_s=MAX_REFRESH_PAUSE_S)
         self._expectation = expectation_of(outputs or Outputs())
         self._late_report_s = late_report_s(source)
         self._completed_s: dict[str, float] = {}

@@ -1,4 +1,4 @@
-"""Spaces out repeated work, so that it takes only a small share of a core even if the application sends very many requests."""
+"""Spaces out repeated work, so that it leaves most of the CPU time to the application."""
 
 from __future__ import annotations
 
@@ -12,10 +12,14 @@ PAUSE_PER_ELAPSED_TIME = 3
 
 
 class Throttle:
-    """Tells when the work is due again."""
+    """Tells when the work is due again.
 
-    def __init__(self, *, min_pause_s: float = 0.0, pause_per_cpu_time: float = PAUSE_PER_CPU_TIME) -> None:
+    The work grows with the events of the pause before it. Without `max_pause_s`, each pause could therefore be longer than the last.
+    """
+
+    def __init__(self, *, max_pause_s: float, min_pause_s: float = 0.0, pause_per_cpu_time: float = PAUSE_PER_CPU_TIME) -> None:
         self._min_pause_s = min_pause_s
+        self._max_pause_s = max_pause_s
         self._pause_per_cpu_time = pause_per_cpu_time
         self._due_s = 0.0
 
@@ -31,4 +35,4 @@ class Throttle:
         yield
         pause_for_cpu_s = self._pause_per_cpu_time * (time.thread_time() - began_cpu_s)
         pause_for_waiting_s = PAUSE_PER_ELAPSED_TIME * (time.monotonic() - began_s)
-        self._due_s = time.monotonic() + max(self._min_pause_s, pause_for_cpu_s, pause_for_waiting_s)
+        self._due_s = time.monotonic() + min(self._max_pause_s, max(self._min_pause_s, pause_for_cpu_s, pause_for_waiting_s))

@@ -29,6 +29,7 @@ from jepsen_like.application.window import Window, snapshot_of
 from raftkafka.cluster.threads import BackgroundThread
 
 MIN_PAUSE_S = 1.0
+MAX_PAUSE_S = 20.0
 PAUSE_PER_CPU_TIME = 40
 WINDOW_STEP_S = 15.0
 """The window advances by at least this much at a time."""
@@ -85,7 +86,7 @@ class Suspicions:
         self._schedule = schedule
         self._criteria = criteria
         self._began_s = time.time()
-        self._looks = Throttle(min_pause_s=MIN_PAUSE_S, pause_per_cpu_time=PAUSE_PER_CPU_TIME)
+        self._looks = Throttle(min_pause_s=MIN_PAUSE_S, max_pause_s=MAX_PAUSE_S, pause_per_cpu_time=PAUSE_PER_CPU_TIME)
         self._running: tuple[_Look, BackgroundThread] | None = None
         self._unchecked_s = -math.inf
         """When the oldest input was sent that no look has found to be in order since its output last changed."""

@@ -19,6 +19,7 @@ from jepsen_like.application.checks.retries import check_order
 from jepsen_like.application.findings import Finding
 from jepsen_like.application.inputs.ledger import FedInput
 from jepsen_like.application.inputs.settings import Input, InputRecord
+from jepsen_like.application.live import throttle
 from jepsen_like.application.live.flow import Flow
 from jepsen_like.application.live.watch import Watch
 from jepsen_like.application.logs import Logs
@@ -207,6 +208,17 @@ def test_poll_does_not_wait_for_a_look(service: Service, monkeypatch: pytest.Mon
     assert not look_has_ended.is_set()
     poll_has_returned.set()
     assert look_has_ended.wait(10)
+
+
+def test_pause_does_not_grow_with_the_work_that_it_lets_pile_up(monkeypatch: pytest.MonkeyPatch) -> None:
+    now_s = 0.0
+    monkeypatch.setattr(throttle, "time", SimpleNamespace(monotonic=lambda: now_s, thread_time=lambda: now_s))
+    looks = throttle.Throttle(max_pause_s=20)
+    with looks.working():
+        now_s += 5
+    assert not looks.is_due
+    now_s += 20
+    assert looks.is_due
 
 
 def test_analysis_of_many_lost_inputs_is_linear() -> None:

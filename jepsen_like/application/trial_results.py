@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import enum
+import math
 from collections import Counter
 from collections.abc import Iterable, Sequence
 
 import attrs
 
-from jepsen_like.application.findings import Finding, counted
+from jepsen_like.application.findings import Finding, Incident, counted
 from jepsen_like.application.observations import grouped
 
 
@@ -53,10 +54,14 @@ class TrialResult:
 
 def with_errors(result: TrialResult, errors: Iterable[Finding]) -> TrialResult:
     """Returns the result as failed if one of the errors began in its trial. A loss often shows only at the end of the run."""
-    titles = []
-    for error in errors:
-        if not error.needs_no_fault and any(fault is not None and fault.trial == result.name for fault, _ in error.faults):
-            titles.append(error.kind.title)
+    end_s = math.inf if result.began_s is None else result.began_s + result.duration_s
+
+    def began_in_trial(incident: Incident) -> bool:
+        # A failed shutdown, for example, follows the last trial without being a part of it.
+        came_later = incident.only_follows_fault and (incident.at_s or 0.0) > end_s
+        return incident.fault is not None and incident.fault.trial == result.name and not came_later
+
+    titles = [error.kind.title for error in errors if not error.needs_no_fault and any(map(began_in_trial, error.incidents))]
     if not titles:
         return result
     return attrs.evolve(result, outcome=TrialOutcome.FAILED, errors=list(dict.fromkeys(titles)))

@@ -20,12 +20,14 @@ from jepsen_like.application.faults.claims import Claims
 from jepsen_like.application.faults.holds import Holds
 from jepsen_like.application.faults.leadership_plan import LeadershipPlan, RoundOptions
 from jepsen_like.application.faults.trials import numbered
+from jepsen_like.application.findings import Incident, attributed, findings_of
+from jepsen_like.application.kinds import CRASHED
 from jepsen_like.application.live.watch import ApplicationEnded, Course
 from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import FaultSpan
 from jepsen_like.application.selection import Allowance, Selection, Shard, matches
 from jepsen_like.application.settings import Application
-from jepsen_like.application.trial_results import TrialOutcome
+from jepsen_like.application.trial_results import TrialOutcome, with_errors
 from jepsen_like.application.verdict import Criteria, Ending, Result
 from tests.jepsen_like.application.build import working
 from tests.jepsen_like.application.test_plan import copying, instance_plan
@@ -173,3 +175,11 @@ def test_recovery_is_not_measured_unless_the_cluster_works_without_the_broker(mi
     watch.wait = lambda *_, **__: True
     watch.wait_for = lambda condition, **_: condition(RUN.seen)
     assert Holds(cluster, schedule=schedule, watch=watch).keep_broker_away(planned()[0].steps[0], pytest.fail) == Unmeasured(obstacle)
+
+
+@pytest.mark.parametrize(("times_s", "has_failed"), [([17], True), ([5, 17], False), ([90], False)], ids=["within", "before too", "after"])
+def test_trial_fails_only_for_an_error_that_began_in_it(times_s: list[float], has_failed: bool) -> None:
+    result = attrs.evolve(planned()[0].result(TrialOutcome.RECOVERED), began_s=10, duration_s=10)
+    fault = attrs.evolve(RUN.fault, trial=result.name)
+    incidents = [Incident(kind=CRASHED, client=None, fault=None, at_s=at_s, example="") for at_s in times_s]
+    assert bool(with_errors(result, findings_of(attributed(incidents, [fault]))).errors) is has_failed

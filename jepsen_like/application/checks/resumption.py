@@ -85,7 +85,7 @@ def activities_since(seen: Observations, work: RegularWork, since_s: float) -> I
         yield Activity(f"fetch {partition}", after_records(partition, fetch_times_s))
     for group, partition in sorted(work.committed):
         if partition in fed_s:
-            commit_times_s = _advancing_commit_times_s(seen, group, partition, since_s)
+            commit_times_s = _advancing_commit_times_s(seen, work, group, partition, since_s)
             yield Activity(f"commit {partition} for group {group}", after_records(partition, commit_times_s))
     if (topic := work.written_topic) is not None:
         write_times_s = (send.at_s for send in sends if send.partition.topic == topic and not send.has_failed)
@@ -111,11 +111,13 @@ def processing_resumed_s(inputs: Sequence[InputTimes], since_s: float, *, count:
     return math.inf
 
 
-def _advancing_commit_times_s(seen: Observations, group: str, partition: Partition, since_s: float) -> Iterator[float]:
+def _advancing_commit_times_s(seen: Observations, work: RegularWork, group: str, partition: Partition, since_s: float) -> Iterator[float]:
     """Yields the times of the commits beyond the group's last offset before a time. A timer may repeat that offset for a hung consumer."""
 
     def is_own(commit: Commit) -> bool:
-        return commit.is_accepted and (commit.group, commit.partition) == (group, partition)
+        # An application may choose a new group id at every start.
+        is_same_or_new_group = commit.group == group or (commit.group, partition) not in work.committed
+        return commit.is_accepted and commit.partition == partition and is_same_or_new_group
 
     earlier = (commit.offset for commit in reversed(seen.commits) if commit.at_s <= since_s and is_own(commit))
     last_offset = next(earlier, -1)

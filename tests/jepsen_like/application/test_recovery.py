@@ -51,6 +51,16 @@ def test_repeated_offset_and_failed_write_are_no_progress() -> None:
     assert set(resumed(run).values()) == {NEVER}
 
 
+@pytest.mark.parametrize(("other_group_began_s", "expected_s"), [(3, NEVER), (11, 14)])
+def test_only_a_new_group_can_take_the_place_of_one_that_no_longer_commits(other_group_began_s: float, expected_s: float) -> None:
+    run = copying()
+    run.feed(13, "b")
+    for at_s, offset in ((other_group_began_s, 2), (15, 3)):
+        run.commit(at_s, offset)
+        run.seen.commits[-1].group = "other"
+    assert resumed(run)["commit orders-0 for group g"] == expected_s
+
+
 def test_partition_without_new_records_is_not_awaited() -> None:
     assert list(resumed(copying())) == ["write to invoices"]
 

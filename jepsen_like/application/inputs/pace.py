@@ -27,8 +27,10 @@ class Pace:
     def set_rate(self, records_per_s: float, *, limit: int | None) -> None:
         """Sets the rate from now on, and the limit of the total number of inputs."""
         with self._lock:
-            self._tokens_per_burst = records_per_s * BURST_S
-            self._limit = math.inf if limit is None else limit
+            new_pace = (records_per_s * BURST_S, math.inf if limit is None else limit)
+            if new_pace == (self._tokens_per_burst, self._limit):
+                return  # The run repeats the rate several times a second, which must not drop the rest of a burst.
+            self._tokens_per_burst, self._limit = new_pace
             # Even at a low rate, the very first input is due at once.
             self._tokens = 1.0 if self._taken == 0 and records_per_s > 0 else self._tokens % 1
 

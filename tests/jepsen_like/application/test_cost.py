@@ -18,6 +18,7 @@ from jepsen_like.application.analysis import Suspected
 from jepsen_like.application.checks.retries import check_order
 from jepsen_like.application.findings import Finding
 from jepsen_like.application.inputs.ledger import FedInput
+from jepsen_like.application.inputs.pace import Pace
 from jepsen_like.application.inputs.settings import Input, InputRecord
 from jepsen_like.application.live import throttle
 from jepsen_like.application.live.flow import Flow
@@ -219,6 +220,15 @@ def test_pause_does_not_grow_with_the_work_that_it_lets_pile_up(monkeypatch: pyt
     assert not looks.is_due
     now_s += 20
     assert looks.is_due
+
+
+def test_refresh_in_the_middle_of_a_burst_drops_no_input() -> None:
+    pace = Pace()
+    pace.set_rate(400, limit=None)
+    pace.refill(0)
+    pace.take()
+    pace.set_rate(400, limit=None)
+    assert pace.is_due()
 
 
 def test_analysis_of_many_lost_inputs_is_linear() -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Sequence
 
 import attrs
@@ -33,7 +34,7 @@ class Recovery:
     has_users_limit: bool = False
     """Whether `--max-outage` limited the wait."""
     after_return_s: float | None = None
-    """If the application did not resume while the fault lasted, but soon after its end, how long that took."""
+    """If the application did not resume while the fault lasted, how long it needed after its end. Infinity means not soon."""
 
 
 def longest_recoveries_s(seen: Observations, recoveries: Sequence[Recovery]) -> dict[FaultSpan, float]:
@@ -62,7 +63,10 @@ def check_recoveries(seen: Observations, recoveries: Sequence[Recovery]) -> Iter
         example = f"At {seen.when(recovery.since_s)}, {state}. From then on, the application {outcome}."
         if recovery.after_return_s is not None:
             end = f"{nodes_text(recovery.absent_nodes)} had returned" if recovery.absent_nodes else "the fault had ended"
-            example += f" It resumed as soon as {end}, after {recovery.after_return_s:.1f} s."
+            if recovery.after_return_s == math.inf:
+                example += f" It was still stalled {SLOW_NOTICE_S:.0f} s after {end}."
+            else:
+                example += f" It resumed as soon as {end}, after {recovery.after_return_s:.1f} s."
         yield Incident(kind=kind, client=None, fault=_fault_of(seen, recovery), example=example)
 
 

@@ -60,6 +60,8 @@ class Wait:
     """Whether a group that commits rarely must commit too. Every fault would otherwise take a whole commit interval."""
     limit_s: float | None = None
     """Replaces the default limit. The application's usual intervals are added to either."""
+    is_stall_allowed: bool = False
+    """Whether the run would restart a stalled application and continue."""
 
 
 @attrs.frozen(kw_only=True)
@@ -122,8 +124,10 @@ def recovery_at(
         return Unmeasured(obstacle or Obstacle.NO_WORK, has_worked)
 
     doubt = _doubt(slowest, inputs, since_s=since_s, now_s=now_s)
-    # Without a failover, no client waits for a long timeout. The final check of the progress decides whether this silence is an error.
-    if not wait.follows_failover and had_time_to_start and (doubt is not None or not has_worked):
+    # Without a failover, no client waits for a long timeout. Unless the user has said what a stall means, silence then ends the trials,
+    # and the final check of the progress decides whether it is an error.
+    ends_at_silence = wait.limit_s is None and not wait.is_stall_allowed
+    if not wait.follows_failover and had_time_to_start and (doubt is not None or (ends_at_silence and not has_worked)):
         return Unmeasured(doubt or Obstacle.NO_WORK, has_worked)
     known_s = min(now_s, inputs.read_s) if inputs else now_s
     if known_s - since_s <= _limit_s(wait, inputs, measured) + recovery.usual_s:

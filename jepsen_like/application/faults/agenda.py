@@ -101,10 +101,12 @@ class Agenda:
         selection = self._application.selection
         names = [trial.name for trial in self.trials]
         allowed = [each.trial_pattern for each in self._application.allowed if each.trial_pattern]
+        unmatched = []
         for option, patterns in (("--only", selection.only), ("--skip", selection.skip), ("--allow", allowed)):
-            for pattern in patterns:
-                if not any(matches(name, pattern) for name in names):
-                    self._watch.say(f"Warning: {pattern!r} of {option} matches no trial. The trials are: {', '.join(names)}.")
+            unmatched += [f"{pattern!r} of {option}" for pattern in patterns if not any(matches(name, pattern) for name in names)]
+        if unmatched:
+            self._watch.say(f"Warning: no trial matches {' or '.join(unmatched)}. The trials are: {', '.join(names)}.")
+            self._ending.omit(Reason.OPTIONAL, f"No trial matches {' or '.join(unmatched)}.")
         if all(selection.why_excluded(name) for name in names):
             self._ending.omit(Reason.CUT_SHORT, "--only and --skip leave no trial. The report lists the names of all trials.")
 

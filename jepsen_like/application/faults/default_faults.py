@@ -189,7 +189,8 @@ class DefaultFaults:
 
     def _follow_up(self, trials: Sequence[Trial]) -> None:
         """Runs the trials for which only this cluster may have seen a reason."""
-        for trial in self._agenda.add(trials, is_for_any_shard=True):
+        selected = [trial for trial in trials if self._application.selection.why_excluded(trial.name) is None]
+        for trial in self._agenda.add(selected, is_for_any_shard=True):
             self._run_trial(trial)
 
     def _note_limits(self) -> None:

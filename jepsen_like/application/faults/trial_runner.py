@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import math
 import time
 from collections.abc import Collection, Sequence
 from random import Random
@@ -173,6 +174,7 @@ class TrialRunner:
             follows_failover=trial.awaits_recovery,
             needs_commits=trial.needs_commits and bool(absent_nodes),
             limit_s=None if allows_outage else self._criteria.max_outage_s,
+            is_stall_allowed=self._is_stall_allowed(trial),
         )
         state = self._recovery.measure(wait)
         if isinstance(state, Recovery):
@@ -182,15 +184,15 @@ class TrialRunner:
     def _with_time_after_return(self, stall: Recovery) -> Recovery:
         """Waits briefly to see whether the end of the fault has cured the latest stall, and adds that to its record."""
         state = self._recovery.measure(Wait(fault_s=stall.fault_s, needs_commits=True, limit_s=thresholds.SLOW_NOTICE_S))
-        if isinstance(state, Recovery) and state.has_resumed:
-            self._ending.recoveries[-1] = attrs.evolve(stall, after_return_s=state.took_s)
+        if isinstance(state, Recovery):
+            self._ending.recoveries[-1] = attrs.evolve(stall, after_return_s=state.took_s if state.has_resumed else math.inf)
         return self._ending.recoveries[-1]
 
     def _stalled(self, trial: Trial, stall: Recovery) -> TrialResult:
         """Returns the result of a trial from which the application has not recovered, and notes if no further trial can follow."""
         reason = f"the application did not {stall.slowest_activity} for {stall.took_s:.0f} s"
-        is_allowed = not stall.has_users_limit and bool(self._criteria.allowance(kinds.NO_RECOVERY, None, trial.name))
-        works_again = stall.after_return_s is not None
+        is_allowed = not stall.has_users_limit and self._is_stall_allowed(trial)
+        works_again = stall.after_return_s not in (None, math.inf)
         if not works_again and is_allowed and self._application.may_crash:
             works_again = self._try_restart(trial)
         if not works_again:
@@ -198,6 +200,9 @@ class TrialRunner:
             if stall.has_users_limit:
                 self._ending.omit(Reason.CUT_SHORT, "The run stopped waiting for the application when --max-outage had passed.")
         return trial.result(TrialOutcome.ALLOWED if is_allowed else TrialOutcome.FAILED, reason)
+
+    def _is_stall_allowed(self, trial: Trial) -> bool:
+        return bool(self._criteria.allowance(kinds.NO_RECOVERY, None, trial.name))
 
     def _try_restart(self, trial: Trial) -> bool:
         """Restarts every instance, so that an accepted stall does not end the run. Returns whether the application works again."""

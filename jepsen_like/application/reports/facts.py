@@ -18,6 +18,9 @@ def facts_of(application: Application, options: Options, seen: Observations, end
         facts["input"] = _input_text(application.input)
     if (outputs := application.outputs) is not None:
         facts["output"] = "; ".join([*(f"topic {topic}" for topic in outputs.topics), *outputs.commands])
+    selection = application.selection
+    if patterns := [*(f"--only {each}" for each in selection.only), *(f"--skip {each}" for each in selection.skip)]:
+        facts["selection"] = " ".join(sorted(patterns))
     if application.verify is not None:
         facts["verify"] = f"{application.verify} ({_verify_outcome(ending)})"
     if seen.measured != Measurements():

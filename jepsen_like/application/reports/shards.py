@@ -18,7 +18,7 @@ from jepsen_like.application.selection import Shard, parse_shard
 from jepsen_like.chaos.options import InvalidOptions, Options
 from jepsen_like.chaos.steps import report_directory
 
-_SHARED_FACTS = ("system", "command", "cluster", "input")
+_SHARED_FACTS = ("system", "command", "cluster", "input", "output", "selection")
 _DAMAGE = (OSError, ValueError, LookupError, TypeError, AttributeError, ElementTree.ParseError)
 """What reading a file raises if it is not as a run has written it."""
 

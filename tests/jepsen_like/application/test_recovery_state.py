@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from random import Random
 
 import attrs
@@ -110,6 +111,11 @@ def test_silence_ends_the_wait_early_only_without_a_failover() -> None:
     assert isinstance(state_after(50, silent()), Waiting)
 
 
+@pytest.mark.parametrize(("waited_s", "wait"), [(50, {"limit_s": 5}), (PAST_THE_LIMIT_S, {"is_stall_allowed": True})])
+def test_silence_after_a_kill_is_a_stall_that_the_user_can_limit_or_allow(waited_s: float, wait) -> None:
+    assert not state_after(waited_s, silent(), follows_failover=False, **wait).has_resumed
+
+
 def test_next_trial_waits_for_an_instance_that_is_starting() -> None:
     run = recovered()
     run.seen.processes += [Process(instance=1, at_s=0), Process(instance=2, at_s=FAILOVER_S)]
@@ -153,7 +159,8 @@ def test_usual_rare_and_passing_rejections_are_no_stall(without_faults, after_th
     assert gateway_state(without_faults, after_the_fault).took_s < 10
 
 
-def test_stall_says_that_the_return_of_the_broker_ended_it() -> None:
-    stall = attrs.evolve(state_after(PAST_THE_LIMIT_S, silent(), absent_nodes=(1,)), after_return_s=0.3)
+@pytest.mark.parametrize(("after_return_s", "text"), [(0.3, "resumed as soon as node 1 had returned"), (math.inf, "was still stalled")])
+def test_stall_says_whether_the_return_of_the_broker_ended_it(after_return_s: float, text: str) -> None:
+    stall = attrs.evolve(state_after(PAST_THE_LIMIT_S, silent(), absent_nodes=(1,)), after_return_s=after_return_s)
     [error] = working().verdict(Ending(recoveries=[stall])).errors
-    assert "as soon as node 1 had returned" in error.example
+    assert text in error.example

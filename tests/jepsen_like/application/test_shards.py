@@ -75,7 +75,15 @@ def test_essential_trial_that_its_shard_did_not_plan_makes_the_result_unknown(tm
     assert (result.exit_code, "essential trials: plan/2" in result.output) == (3, True)
 
 
-@pytest.mark.parametrize("other", [{"number": 1}, {"number": 2, "total": 3}, {"number": 2, "facts": {"command": "another service"}}])
+@pytest.mark.parametrize(
+    "other",
+    [
+        {"number": 2, "facts": {**losing().facts, "selection": "--skip plan/2"}},
+        {"number": 1},
+        {"number": 2, "total": 3},
+        {"number": 2, "facts": {"command": "another service"}},
+    ],
+)
 def test_shards_of_different_runs_are_rejected(tmp_path: Path, other) -> None:
     write_shard(tmp_path, 1)
     write_shard(tmp_path, **other)

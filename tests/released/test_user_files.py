@@ -85,7 +85,7 @@ def test_simulator_plans_run_on_real_brokers_if_these_have_their_faults(folder: 
     real = {path: lines for path, lines in plans.items() if lines and all(line.split()[3] in kinds_of(Runtime.REAL) for line in lines)}
     assert real
     for path, lines in real.items():
-        assert len(fixed_plan(chaos.make_context("chaos", ["--plan", str(path)]))) == len(lines), path.name
+        assert len(fixed_plan(chaos.make_context("chaos", ["--plan", str(path)]), seed=1)) == len(lines), path.name
 
 
 @since("0.2.0")

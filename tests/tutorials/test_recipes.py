@@ -56,6 +56,10 @@ def test_workflow_of_the_service_tutorial_has_a_valid_command(tmp_path: Path, mo
     monkeypatch.chdir(tmp_path)
     generate("example", "billing", ".")
     (workflow,) = (step for step in read_steps(TUTORIALS / "service.md") if isinstance(step, FileStep) and step.name.endswith(".yml"))
-    steps = yaml.safe_load(workflow.text)["jobs"]["chaos"]["steps"]
-    (line,) = (step["run"] for step in steps if step.get("run", "").startswith("raftkafka "))
-    parse_chaos_command(line)
+    jobs = yaml.safe_load(workflow.text)["jobs"]
+    line, merge = (step["run"] for job in jobs.values() for step in job["steps"] if step.get("run", "").startswith("raftkafka "))
+    shards = jobs["chaos"]["strategy"]["matrix"]["shard"]
+    assert line.endswith(f"/{len(shards)}")
+    assert merge.split()[1] in commands.commands
+    for shard in shards:
+        parse_chaos_command(line.replace("${{ matrix.shard }}", str(shard)))

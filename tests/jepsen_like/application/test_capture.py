@@ -58,7 +58,12 @@ def test_capture_shows_where_each_attempt_was_stored(tmp_path: Path, configs: di
         (None, False, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
         (3, False, 0),
     ]
-    assert seen.traits["test"] == {"acks": {"0", "1"}, "idempotence": {"on", "off"}, "transactions": {"off"}}
+    assert seen.traits["test"] == {
+        "acks": {"0", "1"},
+        "idempotence": {"on", "off"},
+        "transactions": {"off"},
+        "produce timeout": {"1000 ms"},
+    }
 
 
 @pytest.mark.parametrize(

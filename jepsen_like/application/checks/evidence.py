@@ -32,15 +32,22 @@ def evidence_of(seen: Observations, stalls: Sequence[Stall], *, needs_faults: bo
     hit = {}
     tested = {}
     for fault in seen.faults:
-        # A client that waits for a leader throughout a fault sends no request that could show the fault's effect. It may also be in a
-        # backoff when the cluster has recovered.
-        stalled = {stall.client for stall in stalls if stall.fault == fault and stall.began_s < fault.until_s}
+        stalled = clients_stalled_by(fault, stalls)
         hit[fault] = effects.clients_hit_by(fault, stalled=stalled)
         tested[fault] = [client for client in hit[fault] if _worked_through(effects, client, fault, has_stalled=client in stalled)]
     doubt = why_no_records(seen, effects.moved) or _why_instances_are_out_of_reach(seen)
     if doubt is None and needs_faults and not any(tested.values()):
         doubt = _why_no_fault_counts(seen, effects.moved, was_any_client_hit=any(hit.values()))
     return Evidence(tested=tested, doubt=doubt)
+
+
+def clients_stalled_by(fault: FaultSpan, stalls: Sequence[Stall]) -> set[str]:
+    """Returns the clients that had to find a new leader because of a fault.
+
+    A client that waits for a leader throughout a fault sends no request that could show the fault's effect. It may also be in a backoff
+    when the cluster has recovered.
+    """
+    return {stall.client for stall in stalls if stall.fault == fault and stall.began_s < fault.until_s}
 
 
 def why_no_records(seen: Observations, moved: Mapping[str, Sequence[float]]) -> str | None:

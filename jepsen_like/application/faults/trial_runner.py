@@ -13,8 +13,10 @@ import attrs
 
 from jepsen_like.application import activity, kinds, thresholds
 from jepsen_like.application.checks.effects import Effects, has_outlived
+from jepsen_like.application.checks.evidence import clients_stalled_by
 from jepsen_like.application.checks.recoveries import Recovery
 from jepsen_like.application.checks.recovery_state import Obstacle, Unmeasured, Wait
+from jepsen_like.application.checks.stalls import measure_stalls
 from jepsen_like.application.faults.followers import serving_follower
 from jepsen_like.application.faults.holds import Holds
 from jepsen_like.application.faults.instance_plan import DOWN_S
@@ -226,8 +228,9 @@ def has_landed(seen: Observations, trial: Trial, faults: Sequence[FaultSpan]) ->
     if trial.is_from_plan and sum(not fault.missed for fault in faults) < needed_count:
         return False
     effects = Effects(seen)
+    stalls = measure_stalls(seen)
     for fault in faults:
-        if fault.missed or not effects.clients_hit_by(fault):
+        if fault.missed or not effects.clients_hit_by(fault, stalled=clients_stalled_by(fault, stalls)):
             continue
         sends = [send for send in activity.since(seen.sends, fault.at_s) if send.at_s < fault.until_s]
         sends = [send for send in sends if send.connection.broker.node_id in fault.nodes]

@@ -98,3 +98,14 @@ def test_input_is_exposed_from_its_commit_until_its_output_is_acknowledged() -> 
     assert not list(find_exposures(run.seen, IDS, inputs=inputs, outputs=outputs, expectation=pipeline_of(run).expectation))
     run.restart(24)
     assert [was_hit_by_crash(run.seen, each) for each in exposures] == [True, False]
+
+
+def test_trial_has_landed_if_a_consumer_changed_its_leader_without_an_error() -> None:
+    run = Run()
+    run.seen.faults[:] = [attrs.evolve(run.fault, kind="flap-leader", nodes=())]
+    run.fetch(9.8, 0, 1)
+    run.elect(10.2, 2, lost_s=10.1)
+    run.fetch(11, 1, 2)
+    run.fetch(20, 2, 3)
+    assert list(run.verdict().faults.values()) == [["app"]]
+    assert has_landed(run.seen, TRIAL, run.seen.faults)

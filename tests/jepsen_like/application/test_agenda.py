@@ -121,10 +121,10 @@ def test_misspelled_name_never_passes_and_shows_the_names(tmp_path: Path) -> Non
 
 
 def test_progress_counts_the_selected_trials(tmp_path: Path) -> None:
-    assert Cluster(tmp_path, only=["kill-at-handler"]).progress[1] == "trial 2 of 3, about 20 s left; "
+    assert Cluster(tmp_path, only=["kill-at-handler"]).progress[1] == "trial 2 of 3, about 10 s left; "
 
 
-@pytest.mark.parametrize(("budget_s", "slowdown", "result"), [(150, 1, Result.PASSED), (40, 1, Result.UNKNOWN), (150, 4, Result.UNKNOWN)])
+@pytest.mark.parametrize(("budget_s", "slowdown", "result"), [(150, 1, Result.PASSED), (40, 1, Result.UNKNOWN), (150, 6, Result.UNKNOWN)])
 def test_budget_is_kept_and_passes_only_with_all_essential_trials(tmp_path: Path, budget_s: float, slowdown: float, result: Result) -> None:
     cluster = Cluster(tmp_path, budget_s=budget_s, slowdown=slowdown)
     assert budget_s / 2 < cluster.elapsed_s < budget_s

@@ -424,9 +424,13 @@ class _Run:
 
     def _end_input(self, feeder: Feeder) -> None:
         """Ends the input. A service must first accept the inputs of a command as usual, or one that rejects them would pass."""
+        measured = self._watch.course.measured
+        timeout_s = self._application.catch_up_s or activity.return_to_work_s(measured)
+        if self._usual_rejections is not None and measured.input_per_s:
+            timeout_s += self._usual_rejections.window / measured.input_per_s  # The comparison needs that many inputs.
         self._watch.wait(
             lambda: self._why_input_is_rejected(feeder) is None or feeder.is_done,
-            timeout_s=self._application.catch_up_s or activity.return_to_work_s(self._watch.course.measured),
+            timeout_s=timeout_s,
             doing="waiting until the input is accepted on the healed cluster",
         )
         was_accepting = self._why_input_is_rejected(feeder) is None

@@ -1,6 +1,7 @@
 """Gives one warning for each event, however many checks and clients have noticed it.
 
 An event is a fault, together with the other faults of its trial. An incident belongs to it only if the check itself tied the two together.
+Warnings that need no fault are one event if they are of one kind.
 Allowed warnings are merged only with each other, so the merging never changes the result of a run.
 """
 
@@ -40,7 +41,7 @@ def with_merged_warnings(findings: Sequence[Finding]) -> list[Finding]:
     for index, warning in enumerate(warnings):
         by_owner: defaultdict[int, list[Incident]] = defaultdict(list)
         for incident in warning.incidents:
-            event = None if warning.needs_no_fault else _event_of(incident)
+            event = warning.kind if warning.needs_no_fault else _event_of(incident)
             owner = index if event is None else owners.setdefault((event, bool(warning.allowed_by)), index)
             by_owner[owner].append(incident)
         for owner, incidents in by_owner.items():

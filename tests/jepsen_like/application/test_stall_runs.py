@@ -17,11 +17,11 @@ HANGS_AT_SECOND_START = f'echo >> "$RAFTKAFKA_DIR/starts"; [ $(wc -l < "$RAFTKAF
 
 
 @pytest.mark.cluster
-@pytest.mark.sweep
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("option", "result", "trials"),
     [
-        ("--allow=stopped-working@kill-at-random", "passed", [("allowed", []), ("recovered", [])]),
+        pytest.param("--allow=stopped-working@kill-at-random", "passed", [("allowed", []), ("recovered", [])], marks=pytest.mark.sweep),
         ("--max-outage=5", "failed", [("failed", ["outage-too-long"])]),
     ],
 )

@@ -13,12 +13,18 @@ import attrs
 REPETITION_MARK = "#"
 
 
+def split_repetition(trial_name: str) -> tuple[str, int]:
+    """Returns a trial's name without the number of its repetition, and that number, which counts from 1."""
+    first_name, _, number = trial_name.partition(REPETITION_MARK)
+    return first_name, int(number or 1)
+
+
 def matches(trial_name: str, pattern: str) -> bool:
     """Returns whether a shell pattern matches a trial's name, or whole parts of it between slashes.
 
     A pattern that matches a trial also matches its repetitions, such as `instance/kill-at-handler#2`.
     """
-    first_name, _, _ = trial_name.partition(REPETITION_MARK)
+    first_name, _ = split_repetition(trial_name)
     return any(fnmatchcase(f"/{name}/", f"*/{pattern.strip('/')}/*") for name in (trial_name, first_name))
 
 

@@ -11,7 +11,7 @@ from jepsen_like.application import thresholds
 from jepsen_like.application.faults.trials import INSTANCE_GROUP, Trial
 from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import Observations
-from jepsen_like.application.selection import REPETITION_MARK
+from jepsen_like.application.selection import split_repetition
 from raftkafka.cluster.faults.plans import plan_length_s
 
 
@@ -104,7 +104,7 @@ def most_productive_first(trials: Iterable[Trial], seen: Observations) -> list[T
 
     def bugs_per_s(trial: Trial) -> float:
         # The added bug stands for the unknown ones. A repetition finds only what the earlier ones have missed.
-        return (_usual(trial).bug_count + 1) / _repetition(trial) / expected_s(trial, seen)
+        return (_usual(trial).bug_count + 1) / trial.repetition / expected_s(trial, seen)
 
     return sorted(trials, key=lambda trial: (not trial.is_essential, trial.allows_exits, -bugs_per_s(trial)))
 
@@ -126,7 +126,7 @@ def shard_of(trial: Trial, shard_count: int) -> int:
         row = list(USUAL).index(key)
     else:
         row = int(short_name) - 1 if trial.is_from_plan else zlib.crc32(key.encode())
-    return (row + _repetition(trial) - 1) % shard_count + 1
+    return (row + trial.repetition - 1) % shard_count + 1
 
 
 def _usual(trial: Trial) -> Usual:
@@ -135,10 +135,5 @@ def _usual(trial: Trial) -> Usual:
 
 def _key(trial: Trial) -> str:
     """Returns the name without a topic and a repetition."""
-    first_name, _, _ = trial.name.partition(REPETITION_MARK)
+    first_name, _ = split_repetition(trial.name)
     return "/".join(first_name.split("/")[:2])
-
-
-def _repetition(trial: Trial) -> int:
-    _, _, number = trial.name.partition(REPETITION_MARK)
-    return int(number or 1)

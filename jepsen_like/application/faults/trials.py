@@ -11,7 +11,7 @@ import attrs
 
 from jepsen_like.application.activity import since
 from jepsen_like.application.observations import Observations, Send
-from jepsen_like.application.selection import REPETITION_MARK
+from jepsen_like.application.selection import REPETITION_MARK, split_repetition
 from jepsen_like.application.trial_results import TrialOutcome, TrialResult
 from raftkafka.cluster.faults.plans import Step
 from raftkafka.faults.kinds import KINDS, Runtime
@@ -80,13 +80,18 @@ class Trial:
         """The first part of its name."""
         return self.name.partition("/")[0]
 
+    @property
+    def repetition(self) -> int:
+        _, number = split_repetition(self.name)
+        return number
+
     def result(self, outcome: TrialOutcome, reason: str = "") -> TrialResult:
         return TrialResult(name=self.name, purpose=self.purpose, is_essential=self.is_essential, outcome=outcome, reason=reason)
 
 
 def numbered(trials: Iterable[Trial], *, after: Iterable[Trial] = ()) -> list[Trial]:
     """Returns the trials, each with the number of its repetition if an earlier one, here or in `after`, has the same name."""
-    counts = Counter(trial.name.partition(REPETITION_MARK)[0] for trial in after)
+    counts = Counter(split_repetition(trial.name)[0] for trial in after)
     unique = []
     for trial in trials:
         counts[trial.name] += 1

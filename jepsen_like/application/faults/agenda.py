@@ -111,7 +111,7 @@ class Agenda:
             self._ending.omit(Reason.CUT_SHORT, "--only and --skip leave no trial. The report lists the names of all trials.")
 
     def omit(self, trial: Trial, reason: str) -> None:
-        """Lists a trial that is not essential as not tested. Another job may still run it."""
+        """Lists a trial as not tested. Another job may still run it."""
         self._results[trial.name] = trial.result(TrialOutcome.NOT_TESTED, reason)
 
     def run(self, trial: Trial) -> TrialResult:
@@ -140,7 +140,7 @@ class Agenda:
             yield
         except ApplicationEnded:
             reason = "the application had ended"
-            if any(trial.is_essential for trial in self.pending):
+            if any(map(_must_precede_an_exit, self.pending)):
                 text = "The application ended before the run had injected its essential faults. Let it work until SIGTERM."
                 self._ending.omit(Reason.UNMET, text)
             raise
@@ -188,6 +188,12 @@ class Agenda:
             needed_s = sum(map(self._estimate_s, missed))
             text = f"{OVER_BUDGET} for {counted(len(missed), 'essential trial')}. Raise it by about {needed_s:.0f} s, or use more --jobs."
             self._ending.omissions.insert(0, Omission(Reason.UNMET, text))
+
+
+def _must_precede_an_exit(trial: Trial) -> bool:
+    """Returns whether an application that ends before this trial cannot pass. A mere consumer may have no essential trial at all."""
+    is_first_broker_fault = trial.group not in (INSTANCE_GROUP, LEADERSHIP_GROUP) and trial.repetition == 1
+    return trial.is_essential or trial.is_from_plan or is_first_broker_fault
 
 
 def _time_left_text(seconds: float) -> str:

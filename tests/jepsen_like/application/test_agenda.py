@@ -146,6 +146,11 @@ def test_another_job_takes_the_trials_of_one_that_is_stuck(tmp_path: Path) -> No
     assert sorted(stuck.ran + other.ran) == sorted(NAMES)
 
 
+@pytest.mark.parametrize(("name", "result"), [("broker/kill-group-coordinator", Result.UNKNOWN), ("leadership/reassign", Result.PASSED)])
+def test_application_may_end_only_after_the_first_faults_of_the_brokers(tmp_path: Path, name: str, result: Result) -> None:
+    assert Cluster(tmp_path, only=[name], exits_in=name).verdict.result is result
+
+
 def test_application_that_ends_before_an_essential_trial_does_not_pass(tmp_path: Path) -> None:
     assert Cluster(tmp_path, exits_in="instance/kill-at-output").verdict.result is Result.UNKNOWN
 

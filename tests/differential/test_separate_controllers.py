@@ -1,42 +1,85 @@
-"""Shows on both systems whose value counts if only the brokers, or only a separate controller, set a config."""
+"""Shows on both systems whose value counts if only the brokers, or only a separate controller, set a config.
+
+The configured nodes set every numeric key that can be doubled, so each test also shows that no other key decides its result.
+"""
 
 from __future__ import annotations
 
 import signal
 import time
-from collections.abc import Iterator
+import uuid
+from collections.abc import Iterator, Mapping
 from concurrent.futures import Future
-from contextlib import closing
+from contextlib import closing, contextmanager, suppress
+from typing import Any
 
 import attrs
 import pytest
-from confluent_kafka import Consumer
-from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic, PartitionMetadata
+from confluent_kafka import Consumer, Producer
+from confluent_kafka.admin import AclBinding, AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic, PartitionMetadata
 
+from raftkafka.base.errors import ErrorCode
+from raftkafka.broker.config.broker_config import EFFECTIVE_KEYS
 from raftkafka.cluster import systems
 from raftkafka.cluster.bench.measures import READY_TIMEOUT_S
 from raftkafka.cluster.layout import HOST, NodeLayout
 from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
+from raftkafka.config.definition import INT, LONG, ConfigDef
+from raftkafka.metadata.config_defs import BROKER_DEFS, GROUP_DEFS, TOPIC_DEFS, InvalidValue, parse_value
+from raftkafka.protocol.messages.alter_client_quotas import AlterClientQuotasRequest, EntityData, EntryData, OpData
+from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
+from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
+from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest
+from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest
+from raftkafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
+from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
+from raftkafka.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
+from raftkafka.security.authorizer import STANDARD_AUTHORIZER
 from tests.differential.brokers import JVM_FLAGS
+from tests.differential.pair import STARTING, Broker, on_errors
 from tests.java.apache_kafka import kafka_home
 from tests.testing.raw_metadata import metadata_from
 
 pytestmark = pytest.mark.cluster
 
+
+def doubled_defaults() -> Iterator[tuple[str, int]]:
+    """Yields each numeric key of Apache Kafka that we implement with twice its default, if that is a valid and different value."""
+    for key, definition in BROKER_DEFS.items():
+        if key in EFFECTIVE_KEYS and definition.type in (INT, LONG) and not definition.own:
+            value = 2 * int(definition.kafka_default or definition.default or 0)
+            with suppress(InvalidValue):
+                if parse_value(definition, str(value)) > 0:
+                    yield key, value
+
+
 CONFIGS = {
+    **dict(doubled_defaults()),
     "auto.leader.rebalance.enable": "false",
     "broker.heartbeat.interval.ms": 2_000,
     "broker.session.timeout.ms": 600_000,
+    "compression.type": "gzip",
+    "controller.quota.window.size.seconds": 50,
     "default.replication.factor": 2,
     "delete.topic.enable": "false",
+    "group.consumer.max.size": 1,
     "group.consumer.min.session.timeout.ms": 10_000,
+    "group.share.max.size": 1,
+    "log.cleaner.dedupe.buffer.size": 16 * 2**20,  # Twice the default would fill the heap of the JVM.
     "log.cleaner.max.compaction.lag.ms": 3_600_000,
+    "log.cleaner.min.cleanable.ratio": 0.25,
+    "log.cleanup.policy": "compact,delete",
+    "log.message.timestamp.type": "LogAppendTime",
+    "log.retention.bytes": 10**9,
     "log.retention.hours": 1,
     "message.max.bytes": 2_000_000,
     "min.insync.replicas": 2,
     "num.partitions": 3,
     "offsets.topic.num.partitions": 2,
+    "super.users": "User:ANONYMOUS",
+    "transaction.state.log.min.isr": 1,
+    "transaction.state.log.num.partitions": 2,
     "unclean.leader.election.enable": "true",
 }
 ON_KAFKA = (pytest.mark.java, pytest.mark.sweep)
@@ -46,6 +89,7 @@ ON_KAFKA = (pytest.mark.java, pytest.mark.sweep)
 class Setup:
     """A running cluster of controller 1 and brokers 2 and 3."""
 
+    system: str
     nodes: Nodes
     admin: AdminClient
     on_brokers: bool
@@ -61,6 +105,41 @@ class Setup:
         """Returns the partition count and the replication factor."""
         partitions = self.partitions(topic)
         return len(partitions), len(partitions[0].replicas)
+
+    def describe(self, kind: str, name: str) -> dict[str, str]:
+        """Returns the configs of a resource, as soon as a broker knows it."""
+        resource = ConfigResource(kind, name)
+
+        def described() -> dict[str, ConfigEntry] | None:
+            future = self.admin.describe_configs([resource])[resource]
+            return None if future.exception(TIMEOUT_S) else future.result()
+
+        return {key: entry.value for key, entry in wait_until(described).items()}
+
+    def send(self, request: Any, version: int, *, node_id: int = 2) -> Any:
+        """Sends a request with the client id "client", and returns the response."""
+        with closing(Broker(self.nodes.node(node_id).port)) as broker:
+            broker.write(request, version, "")
+            return broker.read(request, version, "", on_errors(*STARTING))
+
+    def send_to_coordinator(self, key: str, request: Any, version: int, *, key_type: int = 0) -> Any:
+        coordinator = self.send(FindCoordinatorRequest(key=key, key_type=key_type), 3)
+        return self.send(request, version, node_id=coordinator.node_id)
+
+    def request_metadata(self, topic: str, *, node_id: int = 2, may_create: bool = True) -> int:
+        """Returns a broker's error code for a topic."""
+        request = MetadataRequest(topics=[MetadataRequestTopic(name=topic)], allow_auto_topic_creation=may_create)
+        return self.send(request, 9, node_id=node_id).topics[0].error_code
+
+    def wait_for_earlier_changes(self) -> None:
+        """Changes the metadata, and waits until broker 2 has applied that change, and thus all earlier ones."""
+        marker = f"marker-{uuid.uuid4()}"
+        self.create(NewTopic(marker, 1, 1))
+        wait_until(lambda: self.request_metadata(marker, may_create=False) == ErrorCode.NONE)
+
+    def stays_missing(self, topic: str) -> bool:
+        self.wait_for_earlier_changes()
+        return self.request_metadata(topic, may_create=False) != ErrorCode.NONE
 
     def live_brokers(self) -> set[int]:
         """Returns the unfenced brokers that broker 2 names, or none if it does not respond."""
@@ -93,7 +172,7 @@ def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
         for node in nodes.layout.nodes:
             write_properties(node, nodes.node(1), configured_role)
         nodes.start(nodes.node_ids)
-        setup = Setup(nodes, AdminClient({"bootstrap.servers": nodes.node(2).address, "log_level": 0}), configured_role == "broker")
+        setup = Setup(system, nodes, AdminClient({"bootstrap.servers": nodes.node(2).address, "log_level": 0}), configured_role == "broker")
         wait_until(lambda: setup.live_brokers() == {2, 3}, timeout_s=READY_TIMEOUT_S)
         yield setup
 
@@ -101,6 +180,11 @@ def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
 def write_properties(node: NodeLayout, controller: NodeLayout, configured_role: str) -> None:
     role = "controller" if node == controller else "broker"
     settings = {
+        **(CONFIGS if role == configured_role else {}),
+        "authorizer.class.name": STANDARD_AUTHORIZER,
+        "allow.everyone.if.no.acl.found": "true",
+        "auto.create.topics.enable": "true" if node.node_id == 2 else "false",
+        "transaction.state.log.replication.factor": 1 if node == controller else 2,
         "node.id": node.node_id,
         "process.roles": role,
         "listeners": f"CONTROLLER://{node.controller_address}" if node == controller else f"PLAINTEXT://{node.address}",
@@ -110,7 +194,6 @@ def write_properties(node: NodeLayout, controller: NodeLayout, configured_role: 
         "log.dirs": node.data_dir,
         "offsets.topic.replication.factor": 1 if node == controller else 2,
         "zookeeper.connection.timeout.ms": 18_000,  # Both systems ignore a removed key.
-        **(CONFIGS if role == configured_role else {}),
     }
     if role == configured_role == "controller":  # On Apache Kafka, a restarted broker may have to wait for its old session to end.
         settings["broker.session.timeout.ms"] = 40_000
@@ -123,13 +206,34 @@ def error_of(futures: dict[object, Future]) -> str | None:
     return error.args[0].name() if error else None
 
 
+def creation(*topics: str) -> CreateTopicsRequest:
+    return CreateTopicsRequest(topics=[CreatableTopic(name=name, num_partitions=1, replication_factor=1) for name in topics])
+
+
+@contextmanager
+def mutation_quota(cluster: Setup, partitions_per_second: float) -> Iterator[None]:
+    """Limits the requests of `Setup.send`."""
+
+    def alter(*, remove: bool) -> None:
+        entity = EntityData(entity_type="client-id", entity_name="client")
+        change = OpData(key="controller_mutation_rate", value=partitions_per_second, remove=remove)
+        cluster.send(AlterClientQuotasRequest(entries=[EntryData(entity=[entity], ops=[change])]), 1)
+        cluster.wait_for_earlier_changes()
+
+    alter(remove=False)
+    try:
+        yield
+    finally:
+        alter(remove=True)
+
+
 def test_requested_topic_gets_the_defaults_of_the_controller(cluster: Setup) -> None:
     cluster.create(NewTopic("requested", -1, -1))
     assert cluster.shape("requested") == ((1, 1) if cluster.on_brokers else (3, 2))
 
 
 def test_automatic_topic_gets_the_defaults_of_the_node_that_sets_them(cluster: Setup) -> None:
-    cluster.admin.list_topics("automatic", timeout=TIMEOUT_S)
+    cluster.request_metadata("automatic")
     assert cluster.shape("automatic") == (3, 2)
 
 
@@ -138,17 +242,105 @@ def test_internal_topic_gets_the_configs_of_the_broker(cluster: Setup) -> None:
         assert cluster.shape("__consumer_offsets") == (2 if cluster.on_brokers else 50, 2)
 
 
+def test_broker_decides_whether_a_topic_is_created_automatically(cluster: Setup) -> None:
+    cluster.request_metadata("unwanted", node_id=3)
+    assert cluster.stays_missing("unwanted")
+
+
+def test_broker_takes_only_the_minimum_isr_from_the_controller(cluster: Setup) -> None:
+    described = cluster.describe("broker", "2")
+    keys = CONFIGS.keys() - {"super.users", "leader.imbalance.check.interval.seconds", "broker.heartbeat.interval.ms"}
+    configured = {key for key in keys if described[key] == str(CONFIGS[key])}
+    assert configured == (keys - {"min.insync.replicas"} if cluster.on_brokers else {"min.insync.replicas"})
+
+
+def inheriting(definitions: Mapping[str, ConfigDef]) -> set[str]:
+    """Returns the topic or group configs whose default `CONFIGS` changes."""
+    return {key for key, definition in definitions.items() if CONFIGS.keys() & definition.inherits}
+
+
+def changed(values: Mapping[str, str], definitions: Mapping[str, ConfigDef]) -> set[str]:
+    """Returns those of these configs that do not have their usual default."""
+    return {key for key in inheriting(definitions) if values[key] != definitions[key].default}
+
+
 def test_log_has_the_configs_of_the_broker_except_for_the_minimum_isr(cluster: Setup) -> None:
     cluster.create(NewTopic("described", 1, 2))
-    resource = ConfigResource("topic", "described")
+    expected = inheriting(TOPIC_DEFS) - {"min.insync.replicas"} if cluster.on_brokers else {"min.insync.replicas"}
+    assert changed(cluster.describe("topic", "described"), TOPIC_DEFS) == expected
 
-    def described() -> dict[str, ConfigEntry] | None:
-        future = cluster.admin.describe_configs([resource])[resource]
-        return None if future.exception(TIMEOUT_S) else future.result()
 
-    configs = wait_until(described)
-    values = [int(configs[key].value) for key in ("retention.ms", "max.message.bytes", "min.insync.replicas")]
-    assert values == ([3_600_000, 2_000_000, 1] if cluster.on_brokers else [604_800_000, 1_048_588, 2])
+def test_response_to_a_creation_shows_the_log_configs_of_the_controller(cluster: Setup) -> None:
+    values = {config.name: config.value for config in cluster.send(creation("shown"), 7).topics[0].configs}
+    assert changed(values, TOPIC_DEFS) == (set() if cluster.on_brokers else inheriting(TOPIC_DEFS))
+
+
+def test_broker_decides_which_records_are_appended(cluster: Setup) -> None:
+    cluster.create(NewTopic("appended", 1, 2))
+    cluster.partitions("appended")
+    producer = Producer({"bootstrap.servers": cluster.nodes.node(2).address, "message.max.bytes": 3_000_000})
+    errors = []
+    for key, value in ((b"large", bytes(1_500_000)), (None, b"compaction needs a key")):
+        producer.produce("appended", value, key, on_delivery=lambda error, _: errors.append(error and error.name()))
+        producer.flush(TIMEOUT_S)
+    assert errors == ([None, "INVALID_RECORD"] if cluster.on_brokers else ["MSG_SIZE_TOO_LARGE", None])
+
+
+def test_group_has_the_configs_of_the_broker(cluster: Setup) -> None:
+    assert changed(cluster.describe("group", "described"), GROUP_DEFS) == (inheriting(GROUP_DEFS) if cluster.on_brokers else set())
+
+
+def test_broker_decides_the_limits_of_every_kind_of_group(cluster: Setup) -> None:
+    for member_id, expected in (("first", ErrorCode.NONE), ("second", ErrorCode.GROUP_MAX_SIZE_REACHED)):
+        member = {"member_id": member_id, "member_epoch": 0, "subscribed_topic_names": ["missing"]}
+        for request in (
+            ConsumerGroupHeartbeatRequest(group_id="consumers", rebalance_timeout_ms=600_000, topic_partitions=[], **member),
+            ShareGroupHeartbeatRequest(group_id="shares", **member),
+        ):
+            response = cluster.send_to_coordinator(request.group_id, request, 1)
+            assert response.error_code == (expected if cluster.on_brokers else ErrorCode.NONE)
+    protocols = [JoinGroupRequestProtocol(name="range")]
+    join = JoinGroupRequest(group_id="classic", session_timeout_ms=7_000, protocol_type="any", protocols=protocols)
+    expected = ErrorCode.INVALID_SESSION_TIMEOUT if cluster.on_brokers else ErrorCode.MEMBER_ID_REQUIRED
+    assert cluster.send_to_coordinator("classic", join, 5).error_code == expected
+
+
+def test_broker_decides_the_configs_of_transactions(cluster: Setup) -> None:
+    request = InitProducerIdRequest(transactional_id="slow", transaction_timeout_ms=1_000_000)
+    response = cluster.send_to_coordinator("slow", request, 4, key_type=1)
+    assert response.error_code == (ErrorCode.NONE if cluster.on_brokers else ErrorCode.INVALID_TRANSACTION_TIMEOUT)
+    assert cluster.shape("__transaction_state") == (2 if cluster.on_brokers else 50, 2)
+
+
+def test_controller_decides_the_window_of_the_mutation_quota(cluster: Setup) -> None:
+    """At this rate, the default window of 11 s allows a burst of 0.011 partitions, and the configured one of 1,100 s allows 1.1."""
+    with mutation_quota(cluster, 0.001):
+        response = cluster.send(creation("first", "second", "third"), 7)
+        assert [topic.error_code for topic in response.topics].count(ErrorCode.NONE) == (1 if cluster.on_brokers else 2)
+        cluster.request_metadata("throttled")
+        assert cluster.stays_missing("throttled")
+
+
+def test_controller_authorizes_a_creation_and_the_broker_a_description(cluster: Setup) -> None:
+    """The client is a super user only on the configured nodes, and the ACLs deny it access on the others."""
+    cluster.create(NewTopic("hidden", 1, 1))
+    for kind, name, pattern, operation, permission in (
+        ("broker", "kafka-cluster", "literal", "all", "allow"),
+        ("broker", "kafka-cluster", "literal", "create", "deny"),
+        ("topic", "denied", "prefixed", "create", "deny"),
+        ("topic", "hidden", "literal", "all", "deny"),
+    ):
+        assert error_of(cluster.admin.create_acls([AclBinding(kind, name, pattern, "User:*", "*", operation, permission)])) is None
+    cluster.wait_for_earlier_changes()
+
+    denied = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+    assert cluster.request_metadata("hidden") == (ErrorCode.NONE if cluster.on_brokers else denied)
+    cluster.request_metadata("denied-automatic")
+    assert cluster.stays_missing("denied-automatic")
+    errors = {topic.name: topic.error_code for topic in cluster.send(creation("allowed", "denied"), 7).topics}
+    # Our broker also checks a request that it forwards. docs/reference/configuration.md gives the reason.
+    is_denied = cluster.on_brokers or cluster.system == "raftkafka"
+    assert errors == {"allowed": ErrorCode.NONE, "denied": denied if is_denied else ErrorCode.NONE}
 
 
 def test_controller_decides_whether_topics_can_be_deleted(cluster: Setup) -> None:

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from operator import attrgetter
 from typing import Any
 
-from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.broker.authorization import response_filters, special_checks
 from raftkafka.broker.authorization.checks import (
     AclCheck,
@@ -150,23 +149,24 @@ def authorize_and_handle(chosen: Any, services: Any, request: Any, context: Any,
         client, context.api_key, request, context.api_version, services.image, creates_topics=services.config.auto_create_topics_enable
     )
     rejected = [chosen.error_response(part, error, context.api_version) for part, error in outcome.rejected]
-
-    def finish(response: Any) -> None:
-        if outcome.finish is not None:
-            outcome.finish(response)
-        for part in rejected:
-            join(response, part)
-        if rejected:
-            _restore_order(context.api_key, request, response)
-
     if outcome.request is None:
         first = rejected.pop(0)
         for part in rejected:
             join(first, part)
         respond(first)
         return
-    respond.finish = finish
+    respond.finish = lambda response: complete_response(response, context.api_key, request, outcome, rejected)
     chosen.handle(services, outcome.request, context, respond)
+
+
+def complete_response(response: Any, api_key: int, request: Any, outcome: AuthorizationResult, rejected: Sequence[Any]) -> None:
+    """Filters the response to the authorized part of a request, and adds the error responses in `rejected` to it."""
+    if outcome.finish is not None:
+        outcome.finish(response)
+    for part in rejected:
+        join(response, part)
+    if rejected:
+        _restore_order(api_key, request, response)
 
 
 def _restore_order(api_key: int, request: Any, response: Any) -> None:
@@ -179,10 +179,3 @@ def _restore_order(api_key: int, request: Any, response: Any) -> None:
         case 33 | 44:  # AlterConfigs, IncrementalAlterConfigs
             resource = attrgetter("resource_type", "resource_name")
             sort_like(response.responses, resource, map(resource, request.resources))
-
-
-def check_forwarded(client: Client, api_key: int, request: Any, version: int, image: MetadataImage) -> None:
-    """Authorizes a forwarded request again on the controller, because ACLs may have been removed since the broker checked it."""
-    outcome = authorize(client, api_key, request, version, image)
-    if outcome.rejected:
-        raise ApiError(outcome.rejected[0][1].code or ErrorCode.CLUSTER_AUTHORIZATION_FAILED, outcome.rejected[0][1].message)

@@ -49,7 +49,7 @@ def handle(services: Services, request: MetadataRequest, context: RequestContext
         raise ApiError(ErrorCode.INVALID_REQUEST, "requesting topics by id requires version 12 or later")
     missing = _topics_to_create(services, request)
     if missing:
-        create_topics(services, missing, lambda _: None, now_ms=context.now_ms)
+        create_topics(services, missing, lambda _: None, now_ms=context.now_ms, requested_by=context)
 
     def send_response() -> None:
         if not ((missing or _may_have_lost_leadership(services, request)) and services.disconnect_if_isolated(context.connection)):

@@ -12,7 +12,9 @@ import attrs
 
 from raftkafka.base.errors import ApiError, DecodeError, ErrorCode
 from raftkafka.base.failures import Failures
-from raftkafka.broker.authorization.api_table import check_forwarded
+from raftkafka.broker.authorization.api_table import authorize, complete_response
+from raftkafka.broker.authorization.checks import AuthorizationResult
+from raftkafka.broker.handlers import handler
 from raftkafka.broker.quorum.control_frames import NODE, ControlReply, ControlRequest, Forward, ForwardReply
 from raftkafka.broker.quorum.control_links import Received
 from raftkafka.broker.quorum.request_fence import RequestFence
@@ -113,13 +115,12 @@ class ControllerHost:
             raise DecodeError(f"a forwarded request of unknown API {forward.api_key} version {version}")
         request: Any
         request, _ = read_message(api.request, version, forward.body)
-        if self._authorizer is not None and forward.principal != NODE:
-            client = Client(self._authorizer, forward.principal, forward.client_host)
-            try:
-                check_forwarded(client, forward.api_key, request, version, self.controller.pending)
-            except ApiError as rejection:
-                reply(ForwardReply(error=rejection.code))
-                return
+        try:
+            allowed = self._authorize(forward, request)
+        except ApiError as rejection:
+            reply(ForwardReply(error=rejection.code))
+            return
+        denied = [handler(forward.api_key).error_response(part, error, version) for part, error in allowed.rejected]
         if isinstance(request, AddRaftVoterRequest | RemoveRaftVoterRequest | UpdateRaftVoterRequest):
             self._change_voters(request, version, reply, now_ms)
             return
@@ -128,7 +129,12 @@ class ControllerHost:
             return
 
         admitted = self._mutations.admit(
-            request, self.controller.pending, principal=forward.principal, client_id=forward.client_id, version=version, now_ms=now_ms
+            allowed.request,
+            self.controller.pending,
+            principal=forward.principal,
+            client_id=forward.client_id,
+            version=version,
+            now_ms=now_ms,
         )
 
         def decided(response: Any) -> None:
@@ -139,6 +145,7 @@ class ControllerHost:
 
         def send_response(response: Any) -> None:
             _add_quota_errors(response, admitted)
+            complete_response(response, forward.api_key, request, allowed, denied)
             if not self.controller.active:
                 # The controller has lost leadership. As in Kafka, the broker retries on the next controller, and the client does not
                 # notice.
@@ -150,6 +157,13 @@ class ControllerHost:
             decided(api.response())
         else:
             self.controller.handle(admitted.request, decided, now_ms)
+
+    def _authorize(self, forward: Forward, request: Any) -> AuthorizationResult:
+        """Authorizes a forwarded request again, because the broker may have older ACLs or other super users than this node."""
+        if self._authorizer is None or forward.principal == NODE:
+            return AuthorizationResult(request)
+        client = Client(self._authorizer, forward.principal, forward.client_host)
+        return authorize(client, forward.api_key, request, forward.api_version, self.controller.pending)
 
     def _change_voters(self, request: VoterRequest, version: int, reply: Reply, now_ms: int) -> None:
         def done(error: ApiError | None) -> None:

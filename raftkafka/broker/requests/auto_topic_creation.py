@@ -9,11 +9,14 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Protocol
 
+import attrs
+
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import INTERNAL_TOPICS, NodeId
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.quorum.control_frames import NODE, ControlReply, Forward, ForwardReply
 from raftkafka.broker.quorum.controller_channel import ControllerChannel
+from raftkafka.broker.requests.context import RequestContext
 from raftkafka.controller.topics.creation import validate_topic_name
 from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC
 from raftkafka.group.coordinator import OFFSETS_TOPIC
@@ -50,10 +53,13 @@ def missing_topic_error(topic: str) -> ErrorCode:
     return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
 
-def create_topics(services: TopicCreationServices, names: Sequence[str], done: Created, *, now_ms: int) -> None:
+def create_topics(
+    services: TopicCreationServices, names: Sequence[str], done: Created, *, now_ms: int, requested_by: RequestContext | None = None
+) -> None:
     """Creates topics with the broker's defaults, or with the coordinator's configs for an internal topic.
 
     `done` gets the errors by topic name, as a coordinator's client should see them. A topic that already exists is not an error.
+    With `requested_by`, the controller applies the ACLs and the mutation quota of that request's client, as in Apache Kafka.
     """
     request = CreateTopicsRequest(topics=[_creatable(services, name) for name in names], timeout_ms=TIMEOUT_MS)
     forward = Forward(
@@ -64,6 +70,10 @@ def create_topics(services: TopicCreationServices, names: Sequence[str], done: C
         principal=NODE,
         body=write_message(request, CREATE_TOPICS_VERSION),
     )
+    if requested_by is not None:
+        forward = attrs.evolve(
+            forward, client_id=requested_by.client_id, client_host=requested_by.client_host, principal=requested_by.connection.principal
+        )
 
     def on_response(reply: ControlReply | None) -> None:
         if not isinstance(reply, ForwardReply) or reply.error != ErrorCode.NONE:

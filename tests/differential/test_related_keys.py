@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -11,7 +12,7 @@ import pytest
 from raftkafka.broker.config.broker_config import EFFECTIVE_KEYS
 from raftkafka.broker.config.loader import ConfigError, config_from_properties
 from raftkafka.cluster.apache_kafka import source_command
-from raftkafka.config.definition import INT, LONG, SHORT
+from raftkafka.config.definition import BOOLEAN, INT, LONG, SHORT, ConfigDef
 from raftkafka.metadata.config_defs import BROKER_DEFS
 from tests.java.apache_kafka import kafka_home
 
@@ -49,14 +50,29 @@ def verdict(file: dict[str, str]) -> str:
         return str(error)
 
 
-def files_with_one_key() -> Iterator[dict[str, str]]:
-    """Yields files that set one numeric key to a multiple of Apache Kafka's default."""
+def values_to_try(definition: ConfigDef) -> list[str]:
+    """Returns the boundary values and some multiples of the default for a number, and every choice for another key."""
+    if definition.type in (SHORT, INT, LONG):
+        default = int(definition.kafka_default or definition.default or 60_000)
+        return [str(value) for value in sorted({-1, 0, 1, default // 20, default // 2, default, default * 2, default * 4, default * 60})]
+    if definition.type == BOOLEAN:
+        return ["true", "false"]
+    return re.findall(r"[A-Za-z]\w+", definition.allowed) if "[" in definition.allowed else []
+
+
+def files_with_one_key() -> Iterator[tuple[str, dict[str, str]]]:
+    """Yields each key of Apache Kafka that we implement, with files that set only this key beside the required ones."""
     for key, definition in BROKER_DEFS.items():
-        if key in EFFECTIVE_KEYS and definition.type in (SHORT, INT, LONG) and not definition.own:
-            default = int(definition.kafka_default or definition.default or 60_000)
-            for value in sorted({default // 20, default // 2, default, default * 2, default * 4, default * 60}):
-                if value > 0:
-                    yield from (node | {key: str(value)} for node in (BROKER, CONTROLLER, COMBINED))
+        if key in EFFECTIVE_KEYS and not definition.own and key not in COMBINED:
+            for value in values_to_try(definition):
+                yield from ((key, node | {key: value}) for node in (BROKER, CONTROLLER, COMBINED))
+
+
+def verdicts_of_apache_kafka(files: list[dict[str, str]]) -> list[str]:
+    kafka_home()
+    text = "\n\n".join("\n".join(f"{key}={value}" for key, value in file.items()) for file in files)
+    command = source_command(Path(__file__).with_name("CheckConfigs.java"))
+    return subprocess.run(command, input=text, text=True, capture_output=True, check=True).stdout.split()
 
 
 @pytest.mark.parametrize("file", ACCEPTED)
@@ -66,16 +82,40 @@ def test_file_is_accepted(file: dict[str, str]) -> None:
 
 @pytest.mark.java
 @pytest.mark.sweep
-def test_every_file_that_apache_kafka_accepts_is_accepted() -> None:
-    kafka_home()
-    files = [*ACCEPTED, *files_with_one_key()]
-    text = "\n\n".join("\n".join(f"{key}={value}" for key, value in file.items()) for file in files)
-    command = source_command(Path(__file__).with_name("CheckConfigs.java"))
-    verdicts = subprocess.run(command, input=text, text=True, capture_output=True, check=True).stdout.split()
-    assert set(verdicts[: len(ACCEPTED)]) == {"PLAINTEXT"}
-    differences = {ours for file, theirs in zip(files, verdicts, strict=True) if theirs != "rejected" and (ours := verdict(file)) != theirs}
-    # Apache Kafka only logs an error for this combined node, whose session would time out after every heartbeat.
-    assert differences == {"broker.heartbeat.interval.ms: it is 120000, which must be less than broker.session.timeout.ms (9000)."}
+def test_apache_kafka_accepts_these_files_too() -> None:
+    assert verdicts_of_apache_kafka(ACCEPTED) == ["PLAINTEXT"] * len(ACCEPTED)
+
+
+@pytest.mark.java
+@pytest.mark.sweep
+def test_systems_differ_only_as_documented() -> None:
+    keys, files = zip(*files_with_one_key(), strict=True)
+    only_we_accept = set()
+    only_we_reject = set()
+    for key, file, theirs in zip(keys, files, verdicts_of_apache_kafka(list(files)), strict=True):
+        ours = verdict(file)
+        if theirs == "rejected":
+            if ours == "PLAINTEXT":
+                only_we_accept.add(key)
+        elif ours != (theirs if "broker" in file["process.roles"] else "PLAINTEXT"):  # A controller has no inter-broker listener.
+            only_we_reject.add((key, file[key], file["process.roles"]))
+    # Earlier releases accept these values, so their users' files may have them.
+    assert only_we_accept == {
+        "broker.id",
+        "connections.max.idle.ms",
+        "group.share.max.share.sessions",
+        "max.connections.per.ip",
+        "queued.max.request.bytes",
+    }
+    assert only_we_reject == {
+        # Apache Kafka only logs an error for a node whose session times out after every heartbeat.
+        ("broker.heartbeat.interval.ms", "120000", "broker,controller"),
+        *(("broker.session.timeout.ms", value, "broker,controller") for value in ("-1", "0", "1")),
+        # Apache Kafka rejects these values only on a broker.
+        *((key, "-1", "controller") for key in ("log.flush.interval.ms", "log.flush.scheduler.interval.ms")),
+        # Ignoring this key would weaken security.
+        *(("ssl.client.auth", "required", roles) for roles in ("broker", "broker,controller")),
+    }
 
 
 def test_brokers_keep_replicating_over_a_secured_first_listener() -> None:

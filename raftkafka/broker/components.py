@@ -587,13 +587,7 @@ def _contacts(config: BrokerConfig) -> list[tuple[str, int]]:
 
 
 def _controller_host(base: _Base, controller: QuorumController, raft: RaftDriver, authorizer: Authorizer | None) -> ControllerHost:
-    config = base.config
-    mutations = MutationQuota(
-        window_count=config.controller_quota_window_num,
-        window_ms=config.controller_quota_window_size_seconds * 1_000,
-        default_partitions=config.num_partitions,
-    )
-    return ControllerHost(controller, raft, base.meta.cluster_id, mutations, base.failures, authorizer)
+    return ControllerHost(controller, raft, base.meta.cluster_id, MutationQuota(base.config), base.failures, authorizer)
 
 
 def _directories(base: _Base, channel: ControllerChannel, logs: LogManager, lifecycle: BrokerLifecycle) -> DirectoryReports:

@@ -16,6 +16,7 @@ from raftkafka.protocol.messages.create_partitions import CreatePartitionsReques
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest, CreateTopicsResponse
 from raftkafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse, DeleteTopicState
 from raftkafka.protocol.messages.describe_quorum import DescribeQuorumRequest, DescribeQuorumResponse
+from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from tests.broker.one_node import OneNode
 
 EXCEEDED = ErrorCode.THROTTLING_QUOTA_EXCEEDED
@@ -101,3 +102,25 @@ def test_removed_quota_no_longer_limits_mutations(node: OneNode) -> None:
     )
     node.request(AlterClientQuotasRequest(entries=[entry]), AlterClientQuotasResponse, version=1)
     assert codes(create(node, ("b", 30))) == {"b": 0}
+
+
+@pytest.mark.parametrize(("name", "replication_factor"), [("a bad name", 1), ("wide", 3)])
+def test_creation_that_fails_costs_nothing(node: OneNode, name: str, replication_factor: int) -> None:
+    wanted = CreateTopicsRequest(topics=[CreatableTopic(name=name, num_partitions=100, replication_factor=replication_factor)])
+    assert codes(node.request(wanted, CreateTopicsResponse, version=7))[name] not in (ErrorCode.NONE, EXCEEDED)
+    assert codes(create(node, ("a", 1))) == {"a": 0}
+
+
+def test_growth_that_fails_costs_nothing(node: OneNode) -> None:
+    create(node, ("a", 1))
+    grow = CreatePartitionsRequest(topics=[CreatePartitionsTopic(name="a", count=20_000, assignments=None)], timeout_ms=5_000)
+    assert node.request(grow, CreatePartitionsResponse, version=3).results[0].error_code == ErrorCode.POLICY_VIOLATION
+    assert codes(create(node, ("b", 1))) == {"b": 0}
+
+
+def test_client_retries_while_a_default_quota_delays_an_internal_topic() -> None:
+    node = OneNode()
+    entry = EntryData(entity=[EntityData(entity_type="user", entity_name=None)], ops=[OpData(key="controller_mutation_rate", value=0.01)])
+    node.request(AlterClientQuotasRequest(entries=[entry]), AlterClientQuotasResponse, version=1)
+    responses = [node.request(FindCoordinatorRequest(key="any", key_type=kind), FindCoordinatorResponse, version=3) for kind in (0, 1)]
+    assert [response.error_code for response in responses] == [ErrorCode.NONE, ErrorCode.COORDINATOR_NOT_AVAILABLE]

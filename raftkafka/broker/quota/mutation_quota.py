@@ -15,6 +15,7 @@ Sources: KIP-599; Apache Kafka's ControllerMutationQuotaManager, ControllerApis.
 
 from __future__ import annotations
 
+import random
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from typing import Any, TypeVar
@@ -23,8 +24,10 @@ import attrs
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicId
+from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.quota.lookup import quota_of, user_of
 from raftkafka.broker.quota.rates import TokenBucket
+from raftkafka.controller.topics.creation import decide_create_partitions, decide_create_topics
 from raftkafka.metadata.client_quotas import CONTROLLER_MUTATION_RATE
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic, CreatePartitionsTopicResult
@@ -52,10 +55,10 @@ class Admitted:
 class MutationQuota:
     """The token buckets of the clients that have a mutation quota."""
 
-    def __init__(self, *, window_count: int, window_ms: int, default_partitions: int) -> None:
-        self._window_count = window_count
-        self._window_ms = window_ms
-        self._default_partitions = default_partitions
+    def __init__(self, settings: BrokerConfig) -> None:
+        self._settings = settings
+        self._window_count = settings.controller_quota_window_num
+        self._window_ms = settings.controller_quota_window_size_seconds * 1_000
         self._buckets: OrderedDict[tuple[str, str], TokenBucket] = OrderedDict()
 
     def admit(self, request: Any, image: MetadataImage, *, principal: str, client_id: str | None, version: int, now_ms: int) -> Admitted:
@@ -79,11 +82,16 @@ class MutationQuota:
         return Admitted(admitted, rejected, bucket.wait_ms(limit, now_ms) if is_throttled else 0)
 
     def _split(self, request: Any, image: MetadataImage, try_to_pay: Callable[[int], bool]) -> Split:
+        """Splits a request at the quota. A dry run shows which changes would fail, and its replica placement is discarded."""
         match request:
             case CreateTopicsRequest():
-                return _split_creation(request, lambda topic: try_to_pay(self._cost_of_creation(topic, image)))
+                results = decide_create_topics(image, request, self._settings, random.Random(0), 0).reply.topics
+                costs = {result.name: result.num_partitions for result in results if not result.error_code}
+                return _split_creation(request, lambda topic: try_to_pay(costs.get(topic.name, 0)))
             case CreatePartitionsRequest():
-                return _split_growth(request, lambda topic: try_to_pay(_cost_of_growth(topic, image)))
+                results = decide_create_partitions(image, request, random.Random(0), 0).reply.results
+                valid_names = {result.name for result in results if not result.error_code}
+                return _split_growth(request, lambda topic: topic.name not in valid_names or try_to_pay(_cost_of_growth(topic, image)))
             case DeleteTopicsRequest():
                 return _split_deletion(request, lambda state: try_to_pay(_cost_of_deletion(state, image)))
             case _:
@@ -99,13 +107,6 @@ class MutationQuota:
         else:
             self._buckets.move_to_end(shared_by)
         return bucket
-
-    def _cost_of_creation(self, topic: CreatableTopic, image: MetadataImage) -> int:
-        if topic.name in image.topics.by_name:
-            return 0
-        if topic.assignments:
-            return len(topic.assignments)
-        return topic.num_partitions if topic.num_partitions > 0 else self._default_partitions
 
 
 def _split_creation(request: CreateTopicsRequest, accepts: Callable[[CreatableTopic], bool]) -> Split:
@@ -137,8 +138,7 @@ def _divide(items: Sequence[Item], accepts: Callable[[Item], bool]) -> tuple[lis
 
 
 def _cost_of_growth(wanted: CreatePartitionsTopic, image: MetadataImage) -> int:
-    topic = image.topics.by_name.get(wanted.name)
-    return max(0, wanted.count - len(topic.partitions)) if topic is not None else 0
+    return wanted.count - len(image.topics.by_name[wanted.name].partitions)
 
 
 def _cost_of_deletion(state: DeleteTopicState, image: MetadataImage) -> int:

@@ -83,11 +83,9 @@ def create_topics(
         response, _ = read_message(CreateTopicsResponse, CREATE_TOPICS_VERSION, memoryview(reply.body))
         errors = {}
         for topic in response.topics:
-            code = ErrorCode(topic.error_code)
-            if code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
-                if code == ErrorCode.INVALID_REPLICATION_FACTOR:  # As on Apache Kafka, the client retries until there are enough brokers.
-                    code = ErrorCode.COORDINATOR_NOT_AVAILABLE
-                errors[topic.name] = ApiError(code, topic.error_message or "")
+            if topic.error_code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
+                # As on Apache Kafka, the client retries whatever the reason is, for example too few brokers or a quota.
+                errors[topic.name] = ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, topic.error_message or "")
         done(errors)
 
     services.channel.request(forward, on_response, deadline_ms=now_ms + TIMEOUT_MS, for_client=True)

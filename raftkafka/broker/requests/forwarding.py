@@ -53,7 +53,8 @@ def forward(
             respond(completed(response))
             return
         code = reply.error if isinstance(reply, ForwardReply) else ErrorCode.REQUEST_TIMED_OUT
-        respond(completed(error_response(request, ApiError(code, "the active controller did not complete this request"), version)))
+        outcome = "did not authorize" if code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED else "did not complete"
+        respond(completed(error_response(request, ApiError(code, f"the active controller {outcome} this request"), version)))
 
     deadline_ms = context.now_ms + services.config.request_timeout_ms
     services.channel.request(message, respond.later(on_response), deadline_ms=deadline_ms, repeatable=context.api_key not in NOT_REPEATABLE)

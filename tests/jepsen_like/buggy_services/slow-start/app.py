@@ -12,7 +12,8 @@ START_S = 20
 FENCED = (KafkaError.UNKNOWN_MEMBER_ID, KafkaError.ILLEGAL_GENERATION, KafkaError._ASSIGNMENT_LOST)
 
 stopping.wait(START_S)
-consumer = create_consumer("invoicing", {"session.timeout.ms": 45_000})
+# With the default socket timeout of 60 s, a paused coordinator would outlast the session, and a broker's fault would end the service.
+consumer = create_consumer("invoicing", {"session.timeout.ms": 45_000, "socket.timeout.ms": 10_000})
 producer = create_producer() if FIXED else create_producer({"enable.idempotence": False, "acks": 1})
 consumer.subscribe(["orders"])
 while not stopping.is_set():

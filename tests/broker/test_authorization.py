@@ -15,12 +15,12 @@ from raftkafka.broker.network.inter_broker_client import CLIENT_PREFIX
 from raftkafka.broker.quorum.control_frames import Forward, ForwardReply, Hello, decode_control, encode_control
 from raftkafka.client.connection import api_of
 from raftkafka.metadata.acls import AclResource, Operation, Permission
-from raftkafka.protocol.framing import encode_request, write_message
+from raftkafka.protocol.framing import encode_request, read_message, write_message
 from raftkafka.protocol.messages import alter_share_group_offsets, delete_share_group_offsets, txn_offset_commit
 from raftkafka.protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse
 from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse
 from raftkafka.protocol.messages.create_acls import AclCreation, CreateAclsRequest, CreateAclsResponse
-from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
+from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest, CreateTopicsResponse
 from raftkafka.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest, DeleteAclsResponse
 from raftkafka.protocol.messages.describe_topic_partitions import DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse
 from raftkafka.protocol.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
@@ -161,7 +161,8 @@ def test_controller_authorizes_the_principal_of_a_forwarded_request() -> None:
         node.run(1_000)
         replies = [decode_control(memoryview(frame))[0] for frame in node.frames(peer)]
         (reply,) = [each for each in replies if isinstance(each, ForwardReply)]
-        return reply.error
+        response, _ = read_message(CreateTopicsResponse, 7, reply.body)
+        return response.topics[0].error_code
 
     assert forwarded("", "/10.0.0.1") == DENIED, "a request without a principal"
     assert forwarded("User:bob", "/10.0.0.2") == DENIED

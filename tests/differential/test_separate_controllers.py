@@ -1,6 +1,6 @@
 """Shows on both systems whose value counts if only the brokers, or only a separate controller, set a config.
 
-The configured nodes set every numeric key that can be doubled, so each test also shows that no other key decides its result.
+The configured nodes set each numeric key to twice its default where that is valid, so the tests that describe configs include new keys.
 """
 
 from __future__ import annotations

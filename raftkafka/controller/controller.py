@@ -47,7 +47,7 @@ from raftkafka.controller.cluster_control import (
     unregister_records,
     unsafe_decide_delayed_moves,
 )
-from raftkafka.controller.decision import Decision
+from raftkafka.controller.decision import Charge, Decision, charge_nothing
 from raftkafka.controller.directory_control import decide_assign_replicas
 from raftkafka.controller.election_counts import ElectionCounts
 from raftkafka.controller.isr_control import decide_alter_partition
@@ -278,12 +278,14 @@ class QuorumController:
 
     # --- requests
 
-    def handle(self, request: ControllerRequest, done: Callable[[ControllerReply], None], now_ms: int) -> None:
+    def handle(
+        self, request: ControllerRequest, done: Callable[[ControllerReply], None], now_ms: int, *, charge: Charge = charge_nothing
+    ) -> None:
         """Decides a request. Calls `done` with the response, either now or once the decision is committed or applied."""
         try:
             if not self._active:
                 raise ApiError(ErrorCode.NOT_CONTROLLER, "this node is not the active controller")
-            decision = self._decide(request, now_ms)
+            decision = self._decide(request, charge, now_ms)
             if isinstance(request, _WITHOUT_TIMEOUT) and not getattr(request, "validate_only", False):
                 decision = attrs.evolve(decision, applied_by_ms=now_ms + self._sessions.longest_timeout_ms)
             offset = self._append(decision.records, now_ms)
@@ -299,7 +301,7 @@ class QuorumController:
         decision = self._after_append(request, decision, offset, now_ms)
         self._respond(request, decision, offset, done, now_ms)
 
-    def _decide(self, request: ControllerRequest, now_ms: int) -> Decision:
+    def _decide(self, request: ControllerRequest, charge: Charge, now_ms: int) -> Decision:
         image, settings = self._pending, self._settings
         match request:
             case AlterPartition():
@@ -328,11 +330,11 @@ class QuorumController:
                 current_registration(image, request.node_id, request.broker_epoch)
                 return decide_assign_replicas(image, request, settings)
             case CreateTopicsRequest():
-                return decide_create_topics(image, request, settings, self._rng, now_ms)
+                return decide_create_topics(image, request, settings, self._rng, charge, now_ms)
             case DeleteTopicsRequest():
-                return decide_delete_topics(image, request, settings, now_ms)
+                return decide_delete_topics(image, request, settings, charge, now_ms)
             case CreatePartitionsRequest():
-                return decide_create_partitions(image, request, self._rng, now_ms)
+                return decide_create_partitions(image, request, self._rng, charge, now_ms)
             case IncrementalAlterConfigsRequest():
                 return decide_incremental_alter_configs(image, request, settings)
             case AlterConfigsRequest():

@@ -246,7 +246,7 @@ def test_records_stay_deleted_if_building_the_response_fails(node: OneNode, monk
     [
         "raftkafka.controller.controller.decide_create_topics",
         "raftkafka.metadata.image.MetadataImage.apply",
-        "raftkafka.broker.quorum.controller_host._add_quota_errors",
+        "raftkafka.broker.quorum.controller_host.complete_response",
     ],
 )
 def test_controller_exception_returns_an_error_and_leaves_no_partial_change(
@@ -258,7 +258,7 @@ def test_controller_exception_returns_an_error_and_leaves_no_partial_change(
         patch.setattr(place, fail)
         response = node.request(request, CreateTopicsResponse, version=7)
         assert response.topics[0].error_code == ErrorCode.UNKNOWN_SERVER_ERROR
-    if not place.endswith("_add_quota_errors"):  # in that case the topic was created before the exception
+    if not place.endswith("complete_response"):  # in that case the topic was created before the exception
         assert node.node.components.services.image.offset == offset
         assert node.request(request, CreateTopicsResponse, version=7).topics[0].error_code == ErrorCode.NONE
 

@@ -124,3 +124,17 @@ def test_client_retries_while_a_default_quota_delays_an_internal_topic() -> None
     node.request(AlterClientQuotasRequest(entries=[entry]), AlterClientQuotasResponse, version=1)
     responses = [node.request(FindCoordinatorRequest(key="any", key_type=kind), FindCoordinatorResponse, version=3) for kind in (0, 1)]
     assert [response.error_code for response in responses] == [ErrorCode.NONE, ErrorCode.COORDINATOR_NOT_AVAILABLE]
+
+
+@pytest.mark.parametrize("topics", [{"b.c": 1, "b_c": 1}, {"large": 10_000, "small": 1}])
+def test_topic_after_a_throttled_one_does_not_escape_the_quota(node: OneNode, topics: dict[str, int]) -> None:
+    create(node, ("a", 30))
+    assert [code != ErrorCode.NONE for code in codes(create(node, *topics.items())).values()] == [True, True]
+
+
+def test_deletion_that_fails_costs_nothing(node: OneNode) -> None:
+    (created,) = create(node, ("a", 20)).topics
+    twice = DeleteTopicsRequest(topics=[DeleteTopicState(name="a"), DeleteTopicState(topic_id=created.topic_id)], timeout_ms=5_000)
+    results = node.request(twice, DeleteTopicsResponse, version=6).responses
+    assert [result.error_code for result in results] == [ErrorCode.INVALID_REQUEST]
+    assert codes(create(node, ("b", 1))) == {"b": 0}

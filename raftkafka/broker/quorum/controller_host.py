@@ -19,14 +19,13 @@ from raftkafka.broker.quorum.control_frames import NODE, ControlReply, ControlRe
 from raftkafka.broker.quorum.control_links import Received
 from raftkafka.broker.quorum.request_fence import RequestFence
 from raftkafka.broker.quorum.voter_changes import VoterChanges, VoterRequest
-from raftkafka.broker.quota.mutation_quota import Admitted, MutationQuota
+from raftkafka.broker.quota.mutation_quota import MutationQuota
 from raftkafka.controller.controller import QuorumController
+from raftkafka.controller.decision import charge_nothing
 from raftkafka.controller.requests import error_reply
 from raftkafka.metadata.control_messages import BrokerHeartbeat
 from raftkafka.protocol.framing import read_message, write_message
 from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse
-from raftkafka.protocol.messages.create_partitions import CreatePartitionsResponse
-from raftkafka.protocol.messages.create_topics import CreateTopicsResponse
 from raftkafka.protocol.messages.describe_quorum import (
     DescribeQuorumRequest,
     DescribeQuorumResponse,
@@ -128,7 +127,7 @@ class ControllerHost:
             reply(ForwardReply(body=write_message(self._describe_quorum(request, now_ms, wall_offset_ms), version)))
             return
 
-        admitted = self._mutations.admit(
+        quota = self._mutations.quota_for(
             allowed.request,
             self.controller.pending,
             principal=forward.principal,
@@ -144,7 +143,8 @@ class ControllerHost:
                 self._failed(forward, reply, error)
 
         def send_response(response: Any) -> None:
-            _add_quota_errors(response, admitted)
+            if quota is not None:
+                response.throttle_time_ms = quota.throttle_ms
             complete_response(response, forward.api_key, request, allowed, denied)
             if not self.controller.active:
                 # The controller has lost leadership. As in Kafka, the broker retries on the next controller, and the client does not
@@ -153,10 +153,10 @@ class ControllerHost:
             else:
                 reply(ForwardReply(body=write_message(response, version)))
 
-        if admitted.request is None:
+        if allowed.request is None:
             decided(api.response())
         else:
-            self.controller.handle(admitted.request, decided, now_ms)
+            self.controller.handle(allowed.request, decided, now_ms, charge=quota.charge if quota else charge_nothing)
 
     def _authorize(self, forward: Forward, request: Any) -> AuthorizationResult:
         """Authorizes a forwarded request again, because the broker may have older ACLs or other super users than this node."""
@@ -228,17 +228,3 @@ class ControllerHost:
             current_voters=states(status.voters),
             observers=states(status.observers),
         )
-
-
-def _add_quota_errors(response: Any, admitted: Admitted) -> None:
-    """Adds the throttle time and the results that the mutation quota rejected to a response."""
-    if admitted.throttle_ms:
-        response.throttle_time_ms = admitted.throttle_ms
-    if admitted.rejected:
-        match response:
-            case CreateTopicsResponse():
-                response.topics.extend(admitted.rejected)
-            case CreatePartitionsResponse():
-                response.results.extend(admitted.rejected)
-            case _:
-                response.responses.extend(admitted.rejected)

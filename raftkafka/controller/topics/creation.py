@@ -18,7 +18,7 @@ from raftkafka.base.ids import NodeId, TopicId, random_id
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.repeated import repeated
 from raftkafka.config.broker import BrokerSettings
-from raftkafka.controller.decision import Decision
+from raftkafka.controller.decision import Charge, Decision
 from raftkafka.controller.leader_changes import is_active
 from raftkafka.controller.topics.placement import UsableBroker, place
 from raftkafka.metadata.config_checks import check_compaction_lags, check_topic_configs
@@ -48,10 +48,10 @@ MAX_NAME_LENGTH = 249
 
 
 def decide_create_topics(
-    image: MetadataImage, request: CreateTopicsRequest, settings: BrokerSettings, rng: random.Random, now_ms: int
+    image: MetadataImage, request: CreateTopicsRequest, settings: BrokerSettings, rng: random.Random, charge: Charge, now_ms: int
 ) -> Decision:
     """Creates the topics. The response waits until all live brokers know them, or until the request times out."""
-    creation = _Creation(image, settings, rng)
+    creation = _Creation(image, settings, rng, charge)
     named_twice = set(repeated([topic.name for topic in request.topics]))
     results = [
         creation.result(topic) if name not in named_twice else _error(name, ApiError(ErrorCode.INVALID_REQUEST, "Duplicate topic name."))
@@ -69,10 +69,11 @@ def decide_create_topics(
 class _Creation:
     """Creates the topics of one request in order, and checks that their names do not collide with each other."""
 
-    def __init__(self, image: MetadataImage, settings: BrokerSettings, rng: random.Random) -> None:
+    def __init__(self, image: MetadataImage, settings: BrokerSettings, rng: random.Random, charge: Charge) -> None:
         self._image = image
         self._settings = settings
         self._rng = rng
+        self._charge = charge
         self._collision_keys: dict[str, str] = {}
         for name in image.topics.by_name:
             if "." in name or "_" in name:
@@ -96,6 +97,7 @@ class _Creation:
         self._partition_count += len(replica_sets)
         if self._partition_count > MAX_PARTITIONS_PER_REQUEST:
             raise ApiError(ErrorCode.POLICY_VIOLATION, "Excessively large number of partitions per request.")
+        self._charge(len(replica_sets))
         topic_id = TopicId(random_id(self._rng))
         records: list[Record] = [TopicRecord(name=topic.name, topic_id=topic_id)]
         for name, value in configs.items():
@@ -284,7 +286,9 @@ def _partition_records(
     return records
 
 
-def decide_create_partitions(image: MetadataImage, request: CreatePartitionsRequest, rng: random.Random, now_ms: int) -> Decision:
+def decide_create_partitions(
+    image: MetadataImage, request: CreatePartitionsRequest, rng: random.Random, charge: Charge, now_ms: int
+) -> Decision:
     """Adds partitions to topics. A topic that appears twice in the request gets one error and no new partitions."""
     results = []
     records: list[Record] = []
@@ -297,6 +301,7 @@ def decide_create_partitions(image: MetadataImage, request: CreatePartitionsRequ
             if topic.name in named_twice:
                 raise ApiError(ErrorCode.INVALID_REQUEST, "Duplicate topic name.")
             added = _added_partitions(image, topic, rng)
+            charge(len(added))
         except ApiError as error:
             result.error_code, result.error_message = error.code, error.message or None
             continue

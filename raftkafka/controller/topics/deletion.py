@@ -11,13 +11,15 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_TOPIC_ID, TopicId
 from raftkafka.base.observed import observed
 from raftkafka.config.broker import BrokerSettings
-from raftkafka.controller.decision import Decision
+from raftkafka.controller.decision import Charge, Decision
 from raftkafka.metadata.image import MetadataImage, TopicImage
 from raftkafka.metadata.records import RemoveTopicRecord
 from raftkafka.protocol.messages.delete_topics import DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse
 
 
-def decide_delete_topics(image: MetadataImage, request: DeleteTopicsRequest, settings: BrokerSettings, now_ms: int) -> Decision:
+def decide_delete_topics(
+    image: MetadataImage, request: DeleteTopicsRequest, settings: BrokerSettings, charge: Charge, now_ms: int
+) -> Decision:
     """Deletes topics with their partitions and configs. The response waits until all live brokers have applied the deletion.
 
     A topic that appears twice, even once by name and once by id, gets one error and is not deleted.
@@ -41,7 +43,16 @@ def decide_delete_topics(image: MetadataImage, request: DeleteTopicsRequest, set
             continue
         removed[topic.topic_id] = result
         results.append(result)
-    deleted = [(topic_id, result.name) for topic_id, result in removed.items() if result.error_code == ErrorCode.NONE]
+    deleted = []
+    for topic_id, result in removed.items():
+        if result.error_code != ErrorCode.NONE:
+            continue
+        try:
+            charge(len(image.topics.by_id[topic_id].partitions))
+            deleted.append((topic_id, result.name))
+        except ApiError as error:
+            result.error_code = error.code
+            result.error_message = error.message
     return Decision(
         reply=DeleteTopicsResponse(responses=results),
         records=[RemoveTopicRecord(topic_id=topic_id) for topic_id, _ in deleted],

@@ -81,6 +81,8 @@ class InputState:
     read_s: float = math.inf
     """When the run last read the outputs."""
     has_output_command: bool = False
+    first_reading_ended_s: float = math.inf
+    """When the run got the first reading that began during the wait. What it had read by then may have been written before the wait."""
     is_output_failing: bool = False
     has_ended: bool = False
     is_running_low: bool = False
@@ -144,6 +146,15 @@ def recovery_at(
     return recovery if doubt is None else Unmeasured(doubt, has_worked)
 
 
+def needs_reading(seen: Observations, work: RegularWork, inputs: InputState, wait: Wait, *, since_s: float, now_s: float) -> bool:
+    """Returns whether a reading of the output commands could end a wait now. An earlier one would only delay the one that can."""
+    if not inputs.has_output_command:
+        return False
+    complete_output_s = None if inputs.output_s is None else {fed.id: fed.accepted_s for fed in inputs.fed}
+    best_case = attrs.evolve(inputs, output_s=complete_output_s, read_s=now_s)
+    return not isinstance(recovery_at(seen, work, best_case, wait, since_s=since_s, now_s=now_s), Waiting)
+
+
 def has_worked_since(seen: Observations, begin_s: float) -> bool:
     """Returns whether the application has moved records since a time. One that produces all the time must have produced.
 
@@ -184,7 +195,9 @@ def _input_activities(inputs: InputState | None, since_s: float) -> Iterator[Act
     times = []
     for fed in awaited:
         done_s = fed.accepted_s if inputs.output_s is None else inputs.output_s.get(fed.id)
-        times.append(InputTimes(fed.sent_s, math.inf if done_s is None else done_s))
+        if done_s is None or _may_precede_the_wait(inputs, fed, seen_s=done_s, since_s=since_s):
+            done_s = math.inf
+        times.append(InputTimes(fed.sent_s, done_s))
     resumed_s = processing_resumed_s(times, since_s, count=inputs.needed_count)
     if inputs.output_s is None:
         yield Activity("accept its input", resumed_s)
@@ -192,6 +205,12 @@ def _input_activities(inputs: InputState | None, since_s: float) -> Iterator[Act
     if resumed_s < math.inf and inputs.has_output_command:
         resumed_s = since_s  # The run knows only when it has read such an output, and not when the application wrote it.
     yield Activity("write the output of all new inputs", resumed_s)
+
+
+def _may_precede_the_wait(inputs: InputState, fed: FedInput, *, seen_s: float, since_s: float) -> bool:
+    """Returns whether the application may have written an output before the wait, although a command printed it only at `seen_s`."""
+    is_printed = inputs.has_output_command and inputs.output_s is not None
+    return is_printed and fed.sent_s < since_s and seen_s <= inputs.first_reading_ended_s
 
 
 def _is_any_instance_starting(seen: Observations, now_s: float) -> bool:

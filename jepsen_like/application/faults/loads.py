@@ -104,10 +104,14 @@ class Loads:
         flow.feeder.burst(count)
 
         def is_done() -> bool:
-            is_sent = ledger.sent_count >= wanted_count
+            if ledger.sent_count < wanted_count:
+                return False
             inputs = ledger.since(recent_s)
             awaited = [fed for fed in inputs if fed.accepted_s is not None or time.time() < fed.sent_s + thresholds.IN_FLIGHT_S]
-            return is_sent and all(flow.completed_s(fed) is not None for fed in awaited)
+            missing = flow.missing(awaited)
+            if missing:
+                flow.hurry()
+            return not missing
 
         delay_s = thresholds.OUTPUT_DELAY_FACTOR * (self._watch.course.measured.output_delay_s or 0.0)
         return self._watch.wait(is_done, timeout_s=thresholds.SLOW_NOTICE_S + delay_s, doing="letting the application become idle")

@@ -9,7 +9,7 @@ import attrs
 
 from jepsen_like.application import thresholds
 from jepsen_like.application.checks.recoveries import Recovery
-from jepsen_like.application.checks.recovery_state import InputState, Unmeasured, Wait, Waiting, recovery_at
+from jepsen_like.application.checks.recovery_state import InputState, Unmeasured, Wait, Waiting, needs_reading, recovery_at
 from jepsen_like.application.checks.rejections import UsualRejections, usual_rejections
 from jepsen_like.application.checks.resumption import regular_work_of
 from jepsen_like.application.live.flow import Flow
@@ -45,19 +45,31 @@ class RecoveryWait:
         """Waits until `recovery_at` has a result. The cluster must have a leader for each partition. Raises `ApplicationEnded`."""
         since_s = time.time()
         course = self._watch.course
+        first_reading_ended_s = math.inf
         while True:
             inputs = self._input_state(wait.pause.idle_s if wait.pause else since_s - thresholds.PENDING_INPUTS_S)
+            if inputs is not None and inputs.read_s >= since_s:
+                first_reading_ended_s = min(first_reading_ended_s, time.time())
+                inputs = attrs.evolve(inputs, first_reading_ended_s=first_reading_ended_s)
             with self._watch.now() as seen:
                 state = recovery_at(seen, self._work, inputs, wait, since_s=since_s, now_s=time.time())
             if not isinstance(state, Waiting):
                 course.overdue_recovery = None
                 return state
+            self._hurry_if_useful(inputs, wait, since_s=since_s)
             so_far = state.so_far
             if so_far.took_s > thresholds.STUCK_S + so_far.usual_s:
                 course.overdue_recovery = so_far
             # Each look reads everything since the fault, so a long wait looks less often. The result has the times of the requests.
             pause_s = min(_LONGEST_LOOK_INTERVAL_S, max(_SHORTEST_LOOK_INTERVAL_S, so_far.took_s / 20))
             self._watch.sleep(pause_s, doing=f"waiting for the application to {so_far.slowest_activity}")
+
+    def _hurry_if_useful(self, inputs: InputState | None, wait: Wait, *, since_s: float) -> None:
+        if self._flow is None or inputs is None:
+            return
+        with self._watch.now() as seen:
+            if needs_reading(seen, self._work, inputs, wait, since_s=since_s, now_s=time.time()):
+                self._flow.hurry()
 
     def _input_state(self, since_s: float) -> InputState | None:
         flow = self._flow

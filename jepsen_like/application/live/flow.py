@@ -195,15 +195,17 @@ class Flow:
             if fed.id in self.appearances or not was_skipped(seen, fed, records, start_offsets):
                 awaited.append(fed)
         if awaited:
-            self._hurry()
+            self.hurry()
         return awaited
 
     def completed_s(self, fed: FedInput) -> float | None:
-        """Returns when an input first reached the output. Unless its expectation is met, it returns None and hurries the next reading."""
-        completed_s = self._completed_s.get(fed.id)
-        if completed_s is None:
-            self._hurry()
-        return completed_s
+        """Returns when an input first reached the output, or None if its expectation is not met."""
+        return self._completed_s.get(fed.id)
+
+    def hurry(self) -> None:
+        """Starts the output commands without their pause, because the run waits for their output."""
+        for reader in self.command_readers:
+            reader.hurry()
 
     def last_arrival_s(self, *, sent_until_s: float) -> float:
         """Returns when the latest of the inputs that were sent until a time first reached the output. Any thread may call it."""
@@ -249,10 +251,6 @@ class Flow:
         if self._refreshes.is_due:
             with self._refreshes.working():
                 self.refresh()
-
-    def _hurry(self) -> None:
-        for reader in self.command_readers:
-            reader.hurry()
 
     def _inputs_since(self, sent_s: float) -> list[FedInput]:
         return self.feeder.ledger.since(max(sent_s, self._complete_since_s + self._late_report_s))

@@ -62,8 +62,9 @@ class CommandReader:
         return ids
 
     def hurry(self) -> None:
-        """Ends the pause before the next run of the command, because the run is waiting for its output."""
-        self._is_awaited.set()
+        """Ends the pause before the next run of the command, unless the caller has not yet taken the changes of the latest one."""
+        if not self._changes:
+            self._is_awaited.set()
 
     def follow(self) -> None:
         """Begins to run the command in the background."""
@@ -72,7 +73,7 @@ class CommandReader:
     def stop_following(self) -> None:
         """Ends the runs in the background, including one in progress."""
         self._stopping.set()
-        self.hurry()
+        self._is_awaited.set()
         while self._thread.is_alive():
             if self._command is not None:
                 self._command.kill()

@@ -50,6 +50,7 @@ def test_awaited_command_runs_again_at_once_and_only_its_new_line_is_searched(tm
         return SimpleNamespace(complete=lambda _: None, kill=lambda: None)
 
     def has_read_again() -> bool:
+        reader.take_changed_ids()
         reader.hurry()
         return C in reader.printout
 

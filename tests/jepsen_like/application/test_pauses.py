@@ -72,7 +72,8 @@ def test_service_that_writes_only_full_batches_owes_no_output(batch_size: int, e
         outputs=Outputs(),
         feeder=SimpleNamespace(ledger=ledger, burst=send),
         pacer=SimpleNamespace(pause=lambda: None, resume=lambda: None, records_per_s=1),
-        completed_s=lambda fed: fed.sent_s if int(fed.id) < ledger.sent_count // batch_size * batch_size else None,
+        missing=lambda inputs: [fed for fed in inputs if int(fed.id) >= ledger.sent_count // batch_size * batch_size],
+        hurry=lambda: None,
     )
     watch = SimpleNamespace(course=Course(), now=lambda: contextlib.nullcontext(copying().seen), wait=lambda is_done, **_: is_done())
     loads = Loads(watch, flow)

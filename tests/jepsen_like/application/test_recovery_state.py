@@ -9,7 +9,7 @@ import attrs
 import pytest
 
 from jepsen_like.application.checks.recoveries import Recovery
-from jepsen_like.application.checks.recovery_state import InputState, Obstacle, Unmeasured, Wait, Waiting, recovery_at
+from jepsen_like.application.checks.recovery_state import InputState, Obstacle, Unmeasured, Wait, Waiting, needs_reading, recovery_at
 from jepsen_like.application.checks.rejections import usual_rejections
 from jepsen_like.application.checks.resumption import regular_work_of
 from jepsen_like.application.inputs.ledger import FedInput
@@ -69,6 +69,23 @@ def test_rare_commits_are_awaited_only_on_request() -> None:
     run.seen.measured = Measurements(commit_interval_s=60)
     assert state_after(5, run).has_resumed
     assert isinstance(state_after(5, run, needs_commits=True), Waiting)
+
+
+@pytest.mark.parametrize(("sent_s", "printed_s", "is_proof"), [(9, 17, False), (9, 20, True), (13, 17, True)])
+def test_printed_output_shows_a_recovery_only_if_it_was_written_during_the_wait(sent_s: int, printed_s: int, is_proof: bool) -> None:
+    fed = [FedInput(id=str(number), sent_s=sent_s, accepted_s=sent_s) for number in range(20)]
+    inputs = InputState(fed=fed, output_s={each.id: printed_s for each in fed}, has_output_command=True, first_reading_ended_s=17)
+    assert isinstance(state_after(9, recovered(), inputs), Recovery if is_proof else Waiting)
+
+
+@pytest.mark.parametrize(
+    ("make_run", "waited_s", "is_needed"), [(without_commits, 9, False), (recovered, 9, True), (without_commits, PAST_THE_LIMIT_S, True)]
+)
+def test_output_command_is_hurried_only_if_its_result_can_end_the_wait(make_run, waited_s: float, is_needed: bool) -> None:
+    seen = make_run().seen
+    inputs = InputState(fed=inputs_for(2), output_s={}, has_output_command=True, read_s=5)
+    now_s = FAILOVER_S + waited_s
+    assert needs_reading(seen, regular_work_of(seen), inputs, Wait(fault_s=10), since_s=FAILOVER_S, now_s=now_s) == is_needed
 
 
 def test_max_outage_ends_the_wait_with_its_own_error() -> None:

@@ -11,7 +11,7 @@ from jepsen_like.application.checks.end_to_end import Comparison, committed_offs
 from jepsen_like.application.checks.lifecycle import is_fenced_zombie
 from jepsen_like.application.checks.progress import Backlog, GroupLag
 from jepsen_like.application.findings import counted
-from jepsen_like.application.logs import Logs
+from jepsen_like.application.logs import Logs, Outcome
 from jepsen_like.application.observations import End, Observations, Partition
 from jepsen_like.application.outputs.topics import SentRecord, TopicReader
 from jepsen_like.application.pipeline import Traces
@@ -88,7 +88,7 @@ def suspected_losses(seen: Observations, logs: Logs, traces: Traces, comparison:
         partition = traces.partition_of(record_id)
         if partition not in committed_partitions and traces.fed[record_id].sent_s + overdue_s < latest_done_s.get(partition, -math.inf):
             suspected.add(record_id)
-    return [record_id for record_id in comparison.missing if record_id in suspected]
+    return [record_id for record_id in comparison.missing if record_id in suspected and not _awaits_marker(logs, traces, record_id)]
 
 
 def backlog_of(logs: Logs, traces: Traces, comparison: Comparison) -> set[str]:
@@ -151,6 +151,11 @@ def has_finished(seen: Observations) -> bool:
         if process.end is not End.EXITED or process.exit_code or is_fenced_zombie(seen, process):
             return False
     return bool(processes)
+
+
+def _awaits_marker(logs: Logs, traces: Traces, record_id: str) -> bool:
+    """Returns whether an input's output is in an undecided transaction. An offline partition gets its marker long after the offsets do."""
+    return any(logs.outcomes[attempt.send] is Outcome.UNDECIDED for attempt in traces.output_attempts(record_id))
 
 
 def _losses(missing: Sequence[str], *, lost: Sequence[str], reason: str) -> Losses:

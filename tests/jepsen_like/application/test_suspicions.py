@@ -46,6 +46,15 @@ def test_input_is_suspected_only_while_it_is_committed_and_overdue() -> None:
     assert titles(suspected_at(run, 27)) == []
 
 
+def test_output_that_waits_for_its_transaction_marker_is_not_suspected() -> None:
+    run = fetched_four()
+    write(run, 21, *IDS, is_transactional=True, sequence=0)
+    run.commit(22, 4)
+    assert not suspected_at(run, 30).lost_ids
+    run.end_transaction(31, commits=False)
+    assert suspected_at(run, 32).lost_ids == list(IDS)
+
+
 def test_without_commits_an_input_is_suspected_when_a_much_later_one_has_overtaken_it() -> None:
     run = fetched_four()
     assert suspected_at(run, 30, lines=[[A], [B], [D]]).lost_ids == ()

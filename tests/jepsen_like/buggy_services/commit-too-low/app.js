@@ -10,9 +10,10 @@ let stopping = false;
 process.on("SIGTERM", () => (stopping = true));
 
 const log = fs.openSync(`${process.env.RAFTKAFKA_SCRATCH}/confirmations.log`, "a");
+const brokers = process.env.KAFKA_BOOTSTRAP_SERVERS.split(",");
 const kafka = new Kafka({
   clientId: "confirmations",
-  brokers: process.env.KAFKA_BOOTSTRAP_SERVERS.split(","),
+  brokers: () => brokers,
   requestTimeout: 10000,
   logLevel: logLevel.WARN,
 });
@@ -28,6 +29,8 @@ async function consume() {
   });
   let crash;
   consumer.on(consumer.events.CRASH, (event) => (crash = event.payload.error));
+  // kafkajs keeps a connection on which requests time out, and retries on it for minutes.
+  consumer.on(consumer.events.REQUEST_TIMEOUT, (event) => (crash = new Error(`${event.payload.broker} did not respond`)));
 
   async function eachBatch({ batch: { topic, partition, messages } }) {
     for (const message of messages) fs.writeSync(log, `confirmed order ${JSON.parse(message.value).id}\n`);
@@ -52,6 +55,8 @@ async function main() {
       await consume();
     } catch (error) {
       console.error("A new consumer continues from the committed offsets after:", error.message);
+      // kafkajs tries the next broker of the list only if the first one rejects the connection, which a paused broker does not.
+      brokers.push(brokers.shift());
       await sleep(200);
     }
   }

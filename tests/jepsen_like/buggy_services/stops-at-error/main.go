@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"net"
 	"os"
 	"os/signal"
 	"strings"
@@ -40,10 +41,26 @@ func main() {
 	consumer.Wait()
 }
 
+// dialResponsive connects to a broker, and fails unless it responds. kafka-go uses the first broker that accepts a connection, which a
+// paused one does too, and then waits for its metadata without a timeout.
+func dialResponsive(ctx context.Context, network, address string) (net.Conn, error) {
+	connection, err := new(net.Dialer).DialContext(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	probe := kafka.NewConnWith(connection, kafka.ConnConfig{ClientID: "indexer"})
+	probe.SetDeadline(time.Now().Add(3 * time.Second))
+	if _, err := probe.ApiVersions(); err != nil {
+		connection.Close()
+		return nil, err
+	}
+	return connection, connection.SetDeadline(time.Time{})
+}
+
 func consume(ctx context.Context, index *os.File) error {
 	reader := kafka.NewReader(kafka.ReaderConfig{
 		Brokers:           strings.Split(os.Getenv("KAFKA_BOOTSTRAP_SERVERS"), ","),
-		Dialer:            &kafka.Dialer{ClientID: "indexer", Timeout: 3 * time.Second},
+		Dialer:            &kafka.Dialer{ClientID: "indexer", Timeout: 3 * time.Second, DialFunc: dialResponsive},
 		GroupID:           "indexer",
 		Topic:             "orders",
 		MaxWait:           time.Second,

@@ -289,7 +289,7 @@ class QuorumController:
             if isinstance(request, _WITHOUT_TIMEOUT) and not getattr(request, "validate_only", False):
                 decision = attrs.evolve(decision, applied_by_ms=now_ms + self._sessions.longest_timeout_ms)
             offset = self._append(decision.records, now_ms)
-        except Exception as error:  # This is safe to catch, because a decision changes nothing until it is appended.
+        except Exception as error:  # This is safe to catch, because a decision changes no metadata until it is appended.
             rejection = (
                 error if isinstance(error, ApiError) else self._failures.contain(error, part="controller", request=type(request).__name__)
             )

@@ -126,10 +126,12 @@ def test_client_retries_while_a_default_quota_delays_an_internal_topic() -> None
     assert [response.error_code for response in responses] == [ErrorCode.NONE, ErrorCode.COORDINATOR_NOT_AVAILABLE]
 
 
-@pytest.mark.parametrize("topics", [{"b.c": 1, "b_c": 1}, {"large": 10_000, "small": 1}])
-def test_topic_after_a_throttled_one_does_not_escape_the_quota(node: OneNode, topics: dict[str, int]) -> None:
+@pytest.mark.parametrize(
+    ("topics", "error"), [({"b.c": 1, "b_c": 1}, EXCEEDED), ({"large": 10_000, "small": 1}, ErrorCode.POLICY_VIOLATION)]
+)
+def test_topic_after_a_throttled_one_does_not_escape_the_quota(node: OneNode, topics: dict[str, int], error: int) -> None:
     create(node, ("a", 30))
-    assert [code != ErrorCode.NONE for code in codes(create(node, *topics.items())).values()] == [True, True]
+    assert list(codes(create(node, *topics.items())).values()) == [EXCEEDED, error]
 
 
 def test_deletion_that_fails_costs_nothing(node: OneNode) -> None:

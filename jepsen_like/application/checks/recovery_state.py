@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import enum
 import math
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 import attrs
 
@@ -18,6 +18,8 @@ from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import End, Observations
 from jepsen_like.application.open_transactions import blocked_until_s
 from raftkafka.base.errors import ErrorCode
+
+_WRITE_OUTPUT = "write the output of all new inputs"
 
 
 class Obstacle(enum.StrEnum):
@@ -81,8 +83,8 @@ class InputState:
     read_s: float = math.inf
     """When the run last read the outputs."""
     has_output_command: bool = False
-    first_reading_ended_s: float = math.inf
-    """When the run got the first reading that began during the wait. What it had read by then may have been written before the wait."""
+    undated_ids: Collection[str] = ()
+    """The inputs whose output a command first printed during the wait, but which the application may have written before it."""
     is_output_failing: bool = False
     has_ended: bool = False
     is_running_low: bool = False
@@ -141,7 +143,7 @@ def recovery_at(
     if not wait.follows_failover and had_time_to_start and (doubt is not None or (ends_at_silence and not has_worked)):
         return Unmeasured(doubt or Obstacle.NO_WORK, has_worked)
     known_s = min(now_s, inputs.read_s) if inputs else now_s
-    if known_s - since_s <= _limit_s(wait, inputs, measured) + recovery.usual_s:
+    if known_s - _limit_start_s(slowest, inputs, since_s) <= _limit_s(wait, inputs, measured) + recovery.usual_s:
         return Waiting(recovery)
     return recovery if doubt is None else Unmeasured(doubt, has_worked)
 
@@ -151,7 +153,7 @@ def needs_reading(seen: Observations, work: RegularWork, inputs: InputState, wai
     if not inputs.has_output_command:
         return False
     complete_output_s = None if inputs.output_s is None else {fed.id: fed.accepted_s for fed in inputs.fed}
-    best_case = attrs.evolve(inputs, output_s=complete_output_s, read_s=now_s)
+    best_case = attrs.evolve(inputs, output_s=complete_output_s, undated_ids=(), read_s=now_s)
     return not isinstance(recovery_at(seen, work, best_case, wait, since_s=since_s, now_s=now_s), Waiting)
 
 
@@ -171,6 +173,13 @@ def _usual_s(measured: Measurements, *, awaits_commits: bool) -> float:
     if awaits_commits:
         usual_s += thresholds.STUCK_COMMIT_INTERVALS * (measured.commit_interval_s or 0.0)
     return usual_s
+
+
+def _limit_start_s(missing: Activity, inputs: InputState | None, since_s: float) -> float:
+    """Returns from when the limit of a wait counts. Undated output proves no recovery, but the application may have just written it."""
+    if inputs is None or inputs.output_s is None or missing.text != _WRITE_OUTPUT:
+        return since_s
+    return max((inputs.output_s[record_id] or since_s for record_id in inputs.undated_ids), default=since_s)
 
 
 def _limit_s(wait: Wait, inputs: InputState | None, measured: Measurements) -> float:
@@ -195,7 +204,7 @@ def _input_activities(inputs: InputState | None, since_s: float) -> Iterator[Act
     times = []
     for fed in awaited:
         done_s = fed.accepted_s if inputs.output_s is None else inputs.output_s.get(fed.id)
-        if done_s is None or _may_precede_the_wait(inputs, fed, seen_s=done_s, since_s=since_s):
+        if done_s is None or fed.id in inputs.undated_ids:
             done_s = math.inf
         times.append(InputTimes(fed.sent_s, done_s))
     resumed_s = processing_resumed_s(times, since_s, count=inputs.needed_count)
@@ -204,13 +213,7 @@ def _input_activities(inputs: InputState | None, since_s: float) -> Iterator[Act
         return
     if resumed_s < math.inf and inputs.has_output_command:
         resumed_s = since_s  # The run knows only when it has read such an output, and not when the application wrote it.
-    yield Activity("write the output of all new inputs", resumed_s)
-
-
-def _may_precede_the_wait(inputs: InputState, fed: FedInput, *, seen_s: float, since_s: float) -> bool:
-    """Returns whether the application may have written an output before the wait, although a command printed it only at `seen_s`."""
-    is_printed = inputs.has_output_command and inputs.output_s is not None
-    return is_printed and fed.sent_s < since_s and seen_s <= inputs.first_reading_ended_s
+    yield Activity(_WRITE_OUTPUT, resumed_s)
 
 
 def _is_any_instance_starting(seen: Observations, now_s: float) -> bool:

@@ -45,12 +45,8 @@ class RecoveryWait:
         """Waits until `recovery_at` has a result. The cluster must have a leader for each partition. Raises `ApplicationEnded`."""
         since_s = time.time()
         course = self._watch.course
-        first_reading_ended_s = math.inf
         while True:
-            inputs = self._input_state(wait.pause.idle_s if wait.pause else since_s - thresholds.PENDING_INPUTS_S)
-            if inputs is not None and inputs.read_s >= since_s:
-                first_reading_ended_s = min(first_reading_ended_s, time.time())
-                inputs = attrs.evolve(inputs, first_reading_ended_s=first_reading_ended_s)
+            inputs = self._input_state(wait, since_s)
             with self._watch.now() as seen:
                 state = recovery_at(seen, self._work, inputs, wait, since_s=since_s, now_s=time.time())
             if not isinstance(state, Waiting):
@@ -71,11 +67,11 @@ class RecoveryWait:
             if needs_reading(seen, self._work, inputs, wait, since_s=since_s, now_s=time.time()):
                 self._flow.hurry()
 
-    def _input_state(self, since_s: float) -> InputState | None:
+    def _input_state(self, wait: Wait, since_s: float) -> InputState | None:
         flow = self._flow
         if flow is None:
             return None
-        recent = flow.feeder.ledger.since(since_s)
+        recent = flow.feeder.ledger.since(wait.pause.idle_s if wait.pause else since_s - thresholds.PENDING_INPUTS_S)
         needed_count = thresholds.RESUMED_INPUT_COUNT
         if not flow.pacer.is_adjustable:  # A short file, or the user's own rate, may have few inputs to spare.
             needed_count = min(needed_count, math.ceil(thresholds.SAMPLE_S * flow.pacer.records_per_s))
@@ -87,6 +83,7 @@ class RecoveryWait:
             usual_rejections=self.usual_rejections,
             read_s=flow.read_s,
             has_output_command=bool(flow.command_readers),
+            undated_ids={fed.id for fed in recent if self._judges_output and flow.is_undated(fed, since_s)},
             is_output_failing=any(reader.failure is not None for reader in flow.command_readers),
             has_ended=flow.feeder.is_done,
             is_running_low=flow.pacer.is_running_low,

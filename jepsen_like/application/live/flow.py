@@ -202,6 +202,13 @@ class Flow:
         """Returns when an input first reached the output, or None if its expectation is not met."""
         return self._completed_s.get(fed.id)
 
+    def is_undated(self, fed: FedInput, at_s: float) -> bool:
+        """Returns whether a command first showed an input's output after a time, although the application may have written it before."""
+        completed_s = self._completed_s.get(fed.id)
+        if completed_s is None or not fed.sent_s < at_s < completed_s:
+            return False
+        return any(reader.last_absent_s.get(fed.id, math.inf) < at_s for reader in self.command_readers)
+
     def hurry(self) -> None:
         """Starts the output commands without their pause, because the run waits for their output."""
         for reader in self.command_readers:

@@ -36,6 +36,8 @@ class CommandReader:
         """How the latest run of the command failed. Failures are normal while the application starts or is down."""
         self.first_seen_s: dict[str, float] = {}
         """When each id was first printed, even if it has disappeared since."""
+        self.last_absent_s: dict[str, float] = {}
+        """For each of these ids, when the last run of the command began that did not print it yet."""
         self.read_s = 0.0
         """When the latest successful run of the command began."""
         self.printout = Printout(name, self.first_seen_s)
@@ -133,4 +135,5 @@ class CommandReader:
             printout = previous.followed_by(file.readlines(), finder, now_s=now_s, late_report_s=self._late_report_s)
         for record_id in printout.changed_ids:
             self.first_seen_s.setdefault(record_id, now_s)
+            self.last_absent_s.setdefault(record_id, self.read_s)
         return printout

@@ -2,18 +2,24 @@
 
 from __future__ import annotations
 
+import contextlib
 from pathlib import Path
 from types import SimpleNamespace
 from unittest import mock
 
 import pytest
+import time_machine
 from hypothesis import given
 from hypothesis import strategies as st
 
 from jepsen_like.application.inputs.ids import IdFinder
+from jepsen_like.application.inputs.settings import Input, InputRecord
+from jepsen_like.application.live.flow import Flow
+from jepsen_like.application.observations import Observations
 from jepsen_like.application.outputs import commands
 from jepsen_like.application.outputs.appearances import Appearance, Position
 from jepsen_like.application.outputs.printout import Printout
+from jepsen_like.application.outputs.settings import Outputs
 from raftkafka.cluster.waiting import wait_until
 from tests.jepsen_like.application.pipelines import IDS, A, B, C
 
@@ -63,3 +69,27 @@ def test_awaited_command_runs_again_at_once_and_only_its_new_line_is_searched(tm
     finally:
         reader.stop_following()
     assert finder.count.call_count == 3
+
+
+def test_line_is_undated_unless_a_later_input_or_a_successful_reading_shows_when_it_was_written(tmp_path: Path) -> None:
+    def read(lines: list[str], failure: str | None = None) -> None:
+        (tmp_path / "output-0").write_text("\n".join(lines))
+        launcher.start.return_value.complete.return_value = failure
+        flow.command_readers[0].read()
+        flow.refresh()
+        clock.shift(1)
+
+    launcher = mock.Mock()
+    watch = SimpleNamespace(now=lambda: contextlib.nullcontext(Observations()))
+    flow = Flow(Input(topic="in"), Outputs(commands=["list"]), launcher=launcher, watch=watch, bootstrap="", scratch=tmp_path, faults_s=1)
+    ledger = flow.feeder.ledger
+    with time_machine.travel(10, tick=False) as clock:
+        ledger.add(InputRecord(A))
+        ledger.add(InputRecord(B))
+        read([])
+        wait_began_s = 10.5
+        ledger.add(InputRecord(C))
+        read([], failure="exited with code 7")
+        read([A, C])
+        read([A, C, B])
+    assert [fed.id for fed in ledger.all() if flow.is_undated(fed, wait_began_s)] == [A]

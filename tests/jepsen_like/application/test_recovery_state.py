@@ -71,11 +71,15 @@ def test_rare_commits_are_awaited_only_on_request() -> None:
     assert isinstance(state_after(5, run, needs_commits=True), Waiting)
 
 
-@pytest.mark.parametrize(("sent_s", "printed_s", "is_proof"), [(9, 17, False), (9, 20, True), (13, 17, True)])
-def test_printed_output_shows_a_recovery_only_if_it_was_written_during_the_wait(sent_s: int, printed_s: int, is_proof: bool) -> None:
-    fed = [FedInput(id=str(number), sent_s=sent_s, accepted_s=sent_s) for number in range(20)]
-    inputs = InputState(fed=fed, output_s={each.id: printed_s for each in fed}, has_output_command=True, first_reading_ended_s=17)
-    assert isinstance(state_after(9, recovered(), inputs), Recovery if is_proof else Waiting)
+def test_undated_output_proves_neither_a_recovery_nor_an_outage() -> None:
+    fed = inputs_for(1)
+    printed_s = {each.id: FAILOVER_S + 13 for each in fed}
+    dated = InputState(fed=fed, output_s=printed_s, has_output_command=True)
+    undated = attrs.evolve(dated, undated_ids=set(printed_s))
+    assert state_after(14, recovered(), dated, limit_s=5).has_resumed
+    assert isinstance(state_after(14, recovered(), undated, limit_s=5), Waiting)
+    assert not state_after(27, recovered(), undated, limit_s=5).has_resumed
+    assert not state_after(14, without_commits(), undated, limit_s=5).has_resumed
 
 
 @pytest.mark.parametrize(

@@ -78,12 +78,22 @@ class Holds:
             return measure(held.began_s, ())
 
     def keep_in_effect(self, step: Step, *, meanwhile: Sequence[Step]) -> None:
-        """Keeps a fault in effect for the step's duration, and until the faults of `meanwhile` are over."""
+        """Keeps a fault in effect for the step's duration, and until the faults of `meanwhile` are over.
+
+        The fault of an instance is over only when that instance works, which the held fault may prevent. The held fault then ends first.
+        """
+
+        def end_if_it_blocks_a_start() -> None:
+            with self._watch.now() as seen:
+                if time.time() > _start_due_s(seen, held.began_s) + step.duration_s:
+                    held.end()
+
         with self._schedule.holding(step) as held:
             if not self._await_effect(held):
                 return
             until_s = time.monotonic() + step.duration_s
-            self._accompany(meanwhile)
+            with self._watch.polling(end_if_it_blocks_a_start):
+                self._accompany(meanwhile)
             if meanwhile:
                 until_s = max(until_s, time.monotonic() + thresholds.SAMPLE_S)
             self._watch.sleep(until_s - time.monotonic(), doing=self._schedule.describe_active)
@@ -114,3 +124,16 @@ class Holds:
         replicas = min((max(each.replicas for each in leaderships[partition]) for partition in used), default=0)
         min_in_sync = int(self._cluster.layout.settings.get("min.insync.replicas", 1))
         return replicas >= thresholds.ENOUGH_REPLICAS and replicas > min_in_sync
+
+
+def _start_due_s(seen: Observations, since_s: float) -> float:
+    """Returns when the processes that have started since a time would usually work, or infinity if there is none.
+
+    The time counts from a process's first request, because it may start much more slowly on a busy machine.
+    """
+    first_requests_s = []
+    for process in seen.latest_processes():
+        if process.at_s >= since_s:
+            requests = activity.of_instance(seen, process.instance, activity.since(seen.requests, process.at_s))
+            first_requests_s.append(requests[0].at_s if requests else math.inf)
+    return max(first_requests_s, default=math.inf) + seen.measured.start_s

@@ -123,6 +123,19 @@ def test_producer_prompts_on_a_terminal_and_flushes_on_a_signal(
     assert consume(cluster, topic) == ["hello"]
 
 
+def test_producer_handles_a_signal_that_does_not_interrupt_its_read() -> None:
+    # interrupt_main acts like a signal that arrives just before the system call.
+    program = """
+import _thread, signal, threading
+from raftkafka.tools import console_producer
+console_producer.end_on_sigterm()
+threading.Timer(0.2, _thread.interrupt_main, [signal.SIGTERM]).start()
+next(console_producer._lines())
+"""
+    with subprocess.Popen([sys.executable, "-c", program], stdin=subprocess.PIPE) as process:
+        assert process.wait(TIMEOUT_S) == 143
+
+
 def test_consumer_that_is_interrupted_right_after_a_write_counts_those_records(
     cluster: RealCluster, topic: str, capsys: pytest.CaptureFixture[str]
 ) -> None:

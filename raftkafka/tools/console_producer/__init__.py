@@ -10,9 +10,11 @@ Not implemented: custom readers (--line-reader).
 from __future__ import annotations
 
 import io
+import select
 import sys
 import time
 from collections.abc import Iterable, Iterator, Sequence
+from typing import Any
 
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
@@ -24,6 +26,7 @@ from raftkafka.tools.librdkafka.clients import check_bootstrap, end_on_sigterm, 
 _CALLBACK = "org.apache.kafka.clients.producer.internals.ErrorLoggingCallback"
 _FIRST_BACKOFF_S = 0.05
 _MAX_BACKOFF_S = 2.0
+_SIGNAL_CHECK_S = 0.5
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -136,9 +139,20 @@ def _kafka_exception(error: ReaderError) -> ToolError:
     return ToolError(f"org.apache.kafka.common.KafkaException: {error}")
 
 
+class _InterruptibleInput(io.FileIO):
+    """Waits for input in short steps. Python handles a signal that arrives just before a blocking read only when that read returns."""
+
+    def readinto(self, buffer: Any) -> int:
+        while not any(select.select([self], [], [], _SIGNAL_CHECK_S)):
+            pass
+        return super().readinto(buffer)
+
+
 def _lines() -> Iterator[str]:
     """Yields the lines of standard input, with a prompt on a terminal."""
-    lines = io.TextIOWrapper(sys.stdin.buffer, encoding="utf-8", errors="replace", newline=None)
+    may_block = sys.stdin.isatty() or not sys.stdin.seekable()
+    source = io.BufferedReader(_InterruptibleInput(sys.stdin.fileno(), closefd=False)) if may_block else sys.stdin.buffer
+    lines = io.TextIOWrapper(source, encoding="utf-8", errors="replace", newline=None)
     if not (sys.stdin.isatty() and sys.stdout.isatty()):
         yield from lines
         return

@@ -89,16 +89,26 @@ def check_aborted_input(seen: Observations, logs: Logs, *, except_topics: Collec
 
 
 def _aborts(logs: Logs, sends: Sequence[Send], commits: Sequence[Commit]) -> Iterator[_Abort]:
-    """Yields the aborts of one producer that a commit has followed.
-
-    A batch that was rejected and never appended has no marker, but its transaction cannot have committed either.
-    """
-    appended_checksums = {send.header.crc for send in sends if send.offset is not None}
-    lost = [send for send in sends if logs.is_aborted(send) or (send.error and send.header.crc not in appended_checksums)]
+    """Yields the aborts of one producer that a commit has followed."""
     commit_times = [commit.at_s for commit in commits]
-    for next_index, aborted in grouped(lost, lambda send: bisect_right(commit_times, send.at_s)).items():
+    for next_index, aborted in grouped(_lost_batches(logs, sends), lambda send: bisect_right(commit_times, send.at_s)).items():
         if next_index < len(commits):
             yield _Abort(sends=aborted, next_commit=commits[next_index])
+
+
+def _lost_batches(logs: Logs, sends: Sequence[Send]) -> Iterator[Send]:
+    """Yields the batches of one producer that show that its transaction at that time was aborted.
+
+    A batch that was rejected and never appended has no marker, but its transaction cannot have committed either. If its epoch is outdated,
+    it belongs to an earlier transaction: a paused broker reads its requests long after the producer has given up on them.
+    """
+    appended_checksums = {send.header.crc for send in sends if send.offset is not None}
+    latest_epoch = -1
+    for send in sends:
+        latest_epoch = max(latest_epoch, send.header.producer_epoch)
+        is_rejected = send.error and send.header.crc not in appended_checksums
+        if logs.is_aborted(send) or (is_rejected and send.header.producer_epoch == latest_epoch):
+            yield send
 
 
 def _rewinds(seen: Observations) -> list[Delivery]:

@@ -122,3 +122,14 @@ def test_record_that_its_first_attempt_stored_is_not_reordered_by_a_later_repeat
     run.send(13, "b", key=b"k", sequence=numbered(1))
     run.send(20, "a", key=b"k", sequence=numbered(2))
     assert "reordered-by-retry" not in run.found()
+
+
+@pytest.mark.parametrize(("epoch", "expected"), [(0, {}), (1, {"aborted-input-skipped": 1})])
+def test_rejected_batch_aborts_nothing_if_its_producer_had_begun_a_newer_epoch(epoch: int, expected: dict[str, int]) -> None:
+    run = aborting()
+    transact(run, 7, "A", 1)
+    run.send(12, "A", sequence=0, is_transactional=True, partition=INVOICES, **REJECTED)
+    transact(run, 13, "B", 2)
+    for send, producer_epoch in zip(run.seen.sends, (0, 1, epoch, 1), strict=True):
+        send.header = send.header._replace(producer_epoch=producer_epoch)
+    assert run.found() == expected

@@ -88,6 +88,7 @@ def suspected_losses(seen: Observations, logs: Logs, traces: Traces, comparison:
         partition = traces.partition_of(record_id)
         if partition not in committed_partitions and traces.fed[record_id].sent_s + overdue_s < latest_done_s.get(partition, -math.inf):
             suspected.add(record_id)
+    suspected -= _waiting_in_own_topics(seen, logs, traces, suspected)
     return [record_id for record_id in comparison.missing if record_id in suspected and not _awaits_marker(logs, traces, record_id)]
 
 
@@ -166,7 +167,7 @@ def _losses(missing: Sequence[str], *, lost: Sequence[str], reason: str) -> Loss
     )
 
 
-def _waiting_in_own_topics(seen: Observations, logs: Logs, traces: Traces, ids: Sequence[str]) -> set[str]:
+def _waiting_in_own_topics(seen: Observations, logs: Logs, traces: Traces, ids: Collection[str]) -> set[str]:
     """Returns the inputs that are uncommitted in a topic which the application writes and a group of it reads, such as one for retries."""
     read_by_groups = {lookup.partition for lookup in seen.lookups if lookup.group}
     offsets = committed_offsets(logs, before_s=math.inf)

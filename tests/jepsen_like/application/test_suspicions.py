@@ -7,6 +7,7 @@ import math
 import time
 from types import SimpleNamespace
 
+import attrs
 import pytest
 
 from jepsen_like.application import kinds
@@ -14,7 +15,7 @@ from jepsen_like.application.analysis import Suspected, suspect
 from jepsen_like.application.faults.schedule import FaultSchedule
 from jepsen_like.application.findings import Finding
 from jepsen_like.application.live.watch import Course
-from jepsen_like.application.observations import Observations
+from jepsen_like.application.observations import Observations, Partition
 from jepsen_like.application.outputs.settings import Guarantee, Outputs
 from jepsen_like.application.running import catch_up, fail_fast
 from jepsen_like.application.running.fail_fast import FailedFast, FailFast
@@ -53,6 +54,18 @@ def test_output_that_waits_for_its_transaction_marker_is_not_suspected() -> None
     assert not suspected_at(run, 30).lost_ids
     run.end_transaction(31, commits=False)
     assert suspected_at(run, 32).lost_ids == list(IDS)
+
+
+def test_input_that_waits_in_a_retry_topic_is_suspected_only_once_it_is_committed_there() -> None:
+    retry = Partition("orders-retry", 0)
+    run = fetched_four()
+    write(run, 21, A, B, C)
+    write(run, 21.5, D, partition=retry)
+    run.commit(22, 4)
+    run.seen.lookups.append(attrs.evolve(run.seen.lookups[0], partition=retry, group="retries"))
+    assert not suspected_at(run, 30).lost_ids
+    run.seen.commits.append(attrs.evolve(run.seen.commits[0], partition=retry, group="retries", offset=1, at_s=31))
+    assert suspected_at(run, 35).lost_ids == [D]
 
 
 def test_without_commits_an_input_is_suspected_when_a_much_later_one_has_overtaken_it() -> None:

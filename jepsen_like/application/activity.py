@@ -103,7 +103,7 @@ def has_run_disturbed_groups(seen: Observations, begin_s: float, end_s: float) -
     has_failed_requests = any(
         each.api_key in _MEMBER_KEYS for fault in recent if KINDS[fault.kind].alters_responses for each in fault.interferences
     )
-    return has_failed_requests or seen.has_instance_fault(begin_s, end_s)
+    return has_failed_requests or any(fault.instance for fault in recent)
 
 
 def has_begun(seen: Observations) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import attrs
 import pytest
 
 from jepsen_like.application.observations import MemberAction
@@ -108,6 +109,16 @@ def test_fetches_of_another_client_do_not_excuse_a_commit(run: Run) -> None:
     run.fetch(2.5, 0, 10, client="other")
     run.commit(3, 8)
     assert run.found() == SKIP
+
+
+@pytest.mark.parametrize(("joined_s", "expected"), [(32, {}), (50, {"redelivered-after-rebalance": 2})])
+def test_member_that_joins_again_after_its_pause_causes_no_warning(run: Run, joined_s: float, expected: dict[str, int]) -> None:
+    run.commit(3, 4)
+    run.seen.faults.append(attrs.evolve(run.fault, kind="pause-instance", at_s=20, until_s=30, instance=1))
+    run.fetch(joined_s - 1, 4, 6)
+    run.join(joined_s, resumes_at=4, generation=2, client="second")
+    run.fetch(joined_s + 1, 4, 10, client="second")
+    assert run.found() == expected
 
 
 def test_rebalance_delivers_uncommitted_records_again_which_is_only_a_warning(run: Run) -> None:

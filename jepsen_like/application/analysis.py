@@ -114,12 +114,13 @@ class _Analysis:
         if setup_problem is not None:
             setup_problem = with_advice(setup_problem, seen, self._logs, self._traces, self._criteria)
             self._doubts.insert(0, setup_problem.summary)
-        findings = with_merged_warnings(self._findings())
+        unmerged_findings = self._findings()
+        findings = with_merged_warnings(unmerged_findings)
         if ending.has_failed_fast and not any(map(self._criteria.fails, findings)):
             self._doubts.insert(0, "--fail-fast ended the faults, but the final check did not confirm the suspicion. Run all faults.")
         clients = client_sections(seen, findings, stalls, producers.notes)
         result = self._result(findings)
-        trials = [with_errors(trial, filter(self._criteria.fails, findings)) for trial in ending.trials]
+        trials = [with_errors(trial, filter(self._criteria.fails, unmerged_findings)) for trial in ending.trials]
         recoveries_s = [recovery.took_s - recovery.usual_s for recovery in ending.recoveries if recovery.has_resumed]
         longest_stall_s = max([0.0, *recoveries_s, *(stall.to_notice_s for stall in stalls if stall.has_resumed)])
         if result is Result.UNKNOWN:

@@ -59,7 +59,7 @@ class Finding:
     needs_no_fault: bool = False
     incidents: Sequence[Incident] = attrs.field(default=(), eq=False, repr=False)
     related: Sequence[Finding] = ()
-    """The other warnings about the same events."""
+    """The other warnings about the same events, and the same warning of other clients."""
 
     @property
     def label(self) -> str:

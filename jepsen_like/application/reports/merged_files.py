@@ -91,15 +91,27 @@ def _trial_rows(data: Json) -> list[tuple[str, str, str]]:
 
 def _text(data: Json) -> str:
     lines = ["Parts", *(f"  {part['part']}/report.txt: {part['result']}. {part['reason']}" for part in data["parts"])]
-    for finding in data["findings"]:
-        lines += ["", f"  {_heading(finding)}", *labelled_lines(_details(finding), indent=4)]
-        if plan := finding["short_plan"]:
-            lines.append(f"    Short plan   {plan['command']}")
+    for alike in alike_findings(data):
+        lines += _finding_lines(alike)
     lines += ["", "Trials", *table(_trial_rows(data), indent=2).split("\n")]
     lines += coverage_text(coverage_from_json(data["coverage"]), WIDTH)
     lines += ["", "Coverage", *labelled_lines(_coverage(data), indent=2)]
     lines += ["", f"Repeat it with: {data['run']['repeat']}", "", *_verdict_lines(data)]
     return "".join(f"{printable(line)}\n" for line in lines)
+
+
+def _finding_lines(alike: list[Json]) -> Iterator[str]:
+    """Yields the explanation of the first of some alike findings, and of each one that fails the run. Any other one gets a line."""
+    for finding in alike:
+        plan = finding["short_plan"]
+        if plan or finding is alike[0]:
+            yield from ("", f"  {_heading(finding)}")
+            yield from labelled_lines(_details(finding), indent=4)
+        else:
+            text = f"{finding['part']}, {finding['client_id'] or 'application'}: {finding['summary']}"
+            yield from labelled_lines([("Also in", text)], indent=4)
+        if plan:
+            yield f"    Short plan   {plan['command']}"
 
 
 def _page(data: Json) -> str:

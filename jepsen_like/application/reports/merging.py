@@ -7,14 +7,14 @@ from __future__ import annotations
 
 import posixpath
 import shlex
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 import attrs
 
 from jepsen_like.application.findings import counted, counts_text
-from jepsen_like.application.kinds import BACKLOG_TITLE
+from jepsen_like.application.kinds import BACKLOG_TITLE, Severity
 from jepsen_like.application.observations import grouped
 from jepsen_like.application.reports.ci_reports import trial_from_json, trial_json
 from jepsen_like.application.reports.coverage_tables import coverage_from_json, coverage_json
@@ -80,7 +80,13 @@ def label_of(finding: Json) -> str:
 def alike_findings(data: Json) -> list[list[Json]]:
     """Groups the findings that several parts have in common, with the errors first."""
     in_order = sorted(data["findings"], key=lambda finding: not finding["short_plan"])
-    return list(grouped(in_order, lambda each: (label_of(each), title_of(each), each["cause"], each["client_id"])).values())
+    return list(grouped(in_order, _likeness).values())
+
+
+def _likeness(finding: Json) -> Hashable:
+    """Returns what alike findings share. As in the report of one cluster, all clients share a warning."""
+    client_id = finding["client_id"] if finding["severity"] == Severity.ERROR.value else None
+    return label_of(finding), title_of(finding), finding["cause"], client_id
 
 
 def _in_part(name: str, entry: Json) -> Json:

@@ -86,8 +86,7 @@ class Report:
         is_allowed_for_a_client = any(each.finding == kind.name and each.client_id is not None for each in self.verdict.criteria.allowed)
         if finding.client is None and not allowed and is_allowed_for_a_client:
             allowed = [("Not allowed", f"This finding belongs to the whole application, not to a client id. Use --allow {kind.name}.")]
-        related = [("Same event", f"{each.kind.title} of {each.client or 'the application'}: {each.summary}") for each in finding.related]
-        return [*causes, ("Example", finding.example), *events, *related, *advice, *allowed]
+        return [*causes, ("Example", finding.example), *events, *_related_lines(finding), *advice, *allowed]
 
     def _cause_lines(self, finding: Finding) -> list[tuple[str, str]]:
         """Returns the faults after which a finding began. Only an experiment makes the report speak of a cause."""
@@ -180,6 +179,12 @@ class Report:
             )
             for each in section.stalls
         ]
+
+
+def _related_lines(finding: Finding) -> Iterator[tuple[str, str]]:
+    for related in finding.related:
+        label = "Same warning" if related.kind == finding.kind else "Same event"
+        yield label, f"{related.kind.title} of {related.client or 'the application'}: {related.summary}"
 
 
 def _experiment_lines(plan: ShortPlan) -> list[tuple[str, str]]:

@@ -14,6 +14,7 @@ from jepsen_like.application.reports.files import write_reports
 from jepsen_like.application.selection import Shard
 from jepsen_like.application.short_plans import ShortPlan
 from jepsen_like.application.trial_results import TrialOutcome, TrialResult
+from raftkafka.base.errors import ErrorCode
 from raftkafka.cli.commands import commands
 from tests.jepsen_like.application.build import working
 from tests.jepsen_like.application.test_reports import losing, report_of
@@ -97,3 +98,15 @@ def test_damaged_report_is_rejected(tmp_path: Path, name: str, text: str) -> Non
     write_shard(tmp_path, 1)
     (write_shard(tmp_path, 2) / name).write_text(text)
     assert (merge(tmp_path).exit_code, list(tmp_path.glob("merged/*"))) == (2, [])
+
+
+def test_warning_of_several_shards_and_clients_is_explained_once(tmp_path: Path) -> None:
+    for number in (1, 2):
+        run = working()
+        run.fetch(21, 50, client=f"reader-{number}", error=ErrorCode.OFFSET_OUT_OF_RANGE)
+        run.fetch(22, 0, 3, client=f"reader-{number}")
+        write_reports(attrs.evolve(report_of(run.verdict()), seed=1, shard=Shard(number, 2)), write_shard(tmp_path, number))
+    assert "0 errors and 1 warning " in merge(tmp_path).output
+    [folder] = (tmp_path / "merged").iterdir()
+    assert (folder / "report.txt").read_text().count("WARNING offset-reset") == 1
+    assert len(json.loads((folder / "report.json").read_text())["findings"]) == 2

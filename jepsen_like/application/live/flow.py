@@ -250,9 +250,10 @@ class Flow:
                 uncommitted_count = _uncommitted_count(seen, Logs(seen))
                 done_count = 0 if uncommitted_count is None else max(0, accepted_count - uncommitted_count)
         self.read_s = read_s
-        now_s = time.time()
-        behind_s = now_s - self._newest_sent_s if self._newest_sent_s > -math.inf else 0.0
-        self.pacer.adjust(Progress(now_s, accepted_count, done_count), behind_s=behind_s)
+        behind_s = read_s - self._newest_sent_s if self._newest_sent_s > -math.inf else 0.0
+        self.pacer.adjust(Progress(time.time(), accepted_count, done_count), behind_s=behind_s)
+        if self.pacer.is_measuring:
+            self.hurry()  # A pause between two readings would count as the application's delay, which extends every later limit.
 
     def _refresh_if_due(self) -> None:
         if self._refreshes.is_due:

@@ -67,7 +67,7 @@ class Pacer:
         self._usual_delay_s = usual_delay_s
 
     def adjust(self, progress: Progress, *, behind_s: float = 0.0) -> None:
-        """Sets the pace. `behind_s` is the age of the newest input that is in the output."""
+        """Sets the pace. `behind_s` is the age that the newest input in the output had at the latest reading."""
         if self.is_measuring:
             self.meter.observe(progress, input_per_s=self.records_per_s)
             has_backlog = self.meter.is_draining

@@ -120,9 +120,10 @@ class Sampling:
         def empty_names() -> list[str]:
             return [name for name in self._outputs.regular_names if name not in self._names_reached()]
 
+        until_s = time.time() + thresholds.OTHER_OUTPUTS_S
         self._watch.wait(
-            lambda: not empty_names(),
-            timeout_s=thresholds.OTHER_OUTPUTS_S,
+            lambda: not empty_names() or self._flow.read_s >= until_s,
+            timeout_s=math.inf,
             doing=lambda: f"waiting for ids in {' and '.join(empty_names())}",
         )
         self._require_readable_outputs()
@@ -136,7 +137,10 @@ class Sampling:
             count = sum(map(len, self._appearances()))
             if count == count_before:
                 return
-            self._watch.sleep(thresholds.FURTHER_RECORDS_S, doing="counting the records for each input")
+            self._await_reading(self._flow.read_s + thresholds.FURTHER_RECORDS_S)
+
+    def _await_reading(self, since_s: float) -> None:
+        self._watch.wait(lambda: self._flow.read_s >= since_s, timeout_s=math.inf, doing="counting the records for each input")
 
     def _patience_s(self) -> float:
         """Returns how long the output may show no progress. Its very first record gets more time, because the application warms up."""

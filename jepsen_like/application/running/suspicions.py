@@ -98,6 +98,8 @@ class Suspicions:
         """Prints the result of a look that has ended, or begins the next one. It never waits for a look."""
         if self._watch.course.is_aiming:
             return
+        if self.keeps_evidence and self.current.lost_ids and self._flow is not None:
+            self._flow.hurry()  # With `--fail-fast`, the next trial waits until a reading has these inputs.
         if self._running is not None:
             look, thread = self._running
             if not thread.is_alive():

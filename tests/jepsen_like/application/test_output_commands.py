@@ -71,6 +71,37 @@ def test_awaited_command_runs_again_at_once_and_only_its_new_line_is_searched(tm
     assert finder.count.call_count == 3
 
 
+def flow_with_command(launcher: mock.Mock, scratch: Path) -> Flow:
+    watch = SimpleNamespace(now=lambda: contextlib.nullcontext(Observations()))
+    return Flow(Input(topic="in"), Outputs(commands=["list"]), launcher=launcher, watch=watch, bootstrap="", scratch=scratch, faults_s=1)
+
+
+def test_command_pauses_only_after_the_measurement(tmp_path: Path) -> None:
+    flow = flow_with_command(mock.Mock(), tmp_path)
+    with mock.patch.object(flow.command_readers[0], "hurry") as hurry:
+        flow.refresh()
+        hurry.assert_called_once()
+        flow.pacer.begin_faults(usual_delay_s=0, faults_s=1)
+        flow.refresh()
+        hurry.assert_called_once()
+
+
+def test_input_slows_down_only_when_a_reading_shows_a_backlog(tmp_path: Path) -> None:
+    launcher = mock.Mock()
+    launcher.start.return_value.complete.return_value = None
+    flow = flow_with_command(launcher, tmp_path)
+    flow.pacer.begin_faults(usual_delay_s=0, faults_s=1)
+    (tmp_path / "output-0").write_text(A)
+    with time_machine.travel(10, tick=False) as clock, mock.patch.object(flow.feeder, "set_pace") as set_pace:
+        flow.feeder.ledger.add(InputRecord(A))
+        flow.feeder.ledger.accept(A)
+        for _ in range(2):
+            flow.command_readers[0].read()
+            clock.shift(30)
+            flow.refresh()
+    assert [call.args[0] for call in set_pace.call_args_list] == [40, 8]
+
+
 def test_line_is_undated_unless_a_later_input_or_a_successful_reading_shows_when_it_was_written(tmp_path: Path) -> None:
     def read(lines: list[str], failure: str | None = None) -> None:
         (tmp_path / "output-0").write_text("\n".join(lines))
@@ -80,8 +111,7 @@ def test_line_is_undated_unless_a_later_input_or_a_successful_reading_shows_when
         clock.shift(1)
 
     launcher = mock.Mock()
-    watch = SimpleNamespace(now=lambda: contextlib.nullcontext(Observations()))
-    flow = Flow(Input(topic="in"), Outputs(commands=["list"]), launcher=launcher, watch=watch, bootstrap="", scratch=tmp_path, faults_s=1)
+    flow = flow_with_command(launcher, tmp_path)
     ledger = flow.feeder.ledger
     with time_machine.travel(10, tick=False) as clock:
         ledger.add(InputRecord(A))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 import time_machine
@@ -43,3 +44,18 @@ def test_sample_that_the_next_reading_shows_is_not_missing() -> None:
 def test_sample_that_a_late_reading_lacks_is_missing() -> None:
     with pytest.raises(SetupFailed, match="did not reach the output"):
         await_sample(has_sample=False)
+
+
+def test_second_record_of_an_input_counts_although_only_the_next_reading_shows_it() -> None:
+    flow = SimpleNamespace(read_s=BEGAN_S, appearances={"7": ["first"]})
+
+    def wait(is_over, **_):
+        while not is_over():
+            flow.read_s += 20
+            flow.appearances = {"7": ["first", "second"]}
+
+    sampling = Sampling(SimpleNamespace(catch_up_s=None), mock.Mock(wait=wait), flow, Outputs())
+    sampling._sample = SAMPLE
+    with time_machine.travel(BEGAN_S, tick=False):
+        sampling._await_further_records()
+    assert sampling._appearances() == [["first", "second"]]

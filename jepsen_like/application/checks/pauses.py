@@ -47,7 +47,7 @@ def activities_in_pause(
         done_s = max((output_s.get(fed.id) or math.inf for fed in last), default=since_s)
         # The application has finished with an input that it committed long ago. The check of the output reports that as a loss.
         if done_s < math.inf or now_s < _committed_s(seen, pause) + STUCK_S:
-            yield Activity("write the output of the last inputs before a pause", done_s)
+            yield Activity("write the output of the last inputs before a pause", done_s, is_output=True)
 
 
 def _committed_s(seen: Observations, pause: Pause) -> float:

@@ -19,8 +19,6 @@ from jepsen_like.application.observations import End, Observations
 from jepsen_like.application.open_transactions import blocked_until_s
 from raftkafka.base.errors import ErrorCode
 
-_WRITE_OUTPUT = "write the output of all new inputs"
-
 
 class Obstacle(enum.StrEnum):
     """Why the run cannot tell whether the application has recovered. Each value follows the word "because"."""
@@ -83,6 +81,8 @@ class InputState:
     read_s: float = math.inf
     """When the run last read the outputs."""
     has_output_command: bool = False
+    last_absent_s: Mapping[str, float] = attrs.field(factory=dict)
+    """For each input that a command has printed, when the last reading began that still lacked it."""
     undated_ids: Collection[str] = ()
     """The inputs whose output a command first printed during the wait, but which the application may have written before it."""
     is_output_failing: bool = False
@@ -142,8 +142,7 @@ def recovery_at(
     ends_at_silence = wait.limit_s is None and not wait.is_stall_allowed
     if not wait.follows_failover and had_time_to_start and (doubt is not None or (ends_at_silence and not has_worked)):
         return Unmeasured(doubt or Obstacle.NO_WORK, has_worked)
-    known_s = min(now_s, inputs.read_s) if inputs else now_s
-    if known_s - _limit_start_s(slowest, inputs, since_s) <= _limit_s(wait, inputs, measured) + recovery.usual_s:
+    if _proven_stall_s(slowest, inputs, since_s=since_s, now_s=now_s) <= _limit_s(wait, inputs, measured) + recovery.usual_s:
         return Waiting(recovery)
     return recovery if doubt is None else Unmeasured(doubt, has_worked)
 
@@ -153,7 +152,7 @@ def needs_reading(seen: Observations, work: RegularWork, inputs: InputState, wai
     if not inputs.has_output_command:
         return False
     complete_output_s = None if inputs.output_s is None else {fed.id: fed.accepted_s for fed in inputs.fed}
-    best_case = attrs.evolve(inputs, output_s=complete_output_s, undated_ids=(), read_s=now_s)
+    best_case = attrs.evolve(inputs, output_s=complete_output_s, last_absent_s={}, undated_ids=(), read_s=now_s)
     return not isinstance(recovery_at(seen, work, best_case, wait, since_s=since_s, now_s=now_s), Waiting)
 
 
@@ -175,11 +174,13 @@ def _usual_s(measured: Measurements, *, awaits_commits: bool) -> float:
     return usual_s
 
 
-def _limit_start_s(missing: Activity, inputs: InputState | None, since_s: float) -> float:
-    """Returns from when the limit of a wait counts. Undated output proves no recovery, but the application may have just written it."""
-    if inputs is None or inputs.output_s is None or missing.text != _WRITE_OUTPUT:
-        return since_s
-    return max((inputs.output_s[record_id] or since_s for record_id in inputs.undated_ids), default=since_s)
+def _proven_stall_s(missing: Activity, inputs: InputState | None, *, since_s: float, now_s: float) -> float:
+    """Returns for how long some work has certainly been missing. The brokers see a request at once, but only a reading shows an output."""
+    if inputs is None or inputs.output_s is None or not missing.is_output:
+        return now_s - since_s
+    # Undated output proves no recovery, but the application may have just written it.
+    written_s = max((inputs.output_s[record_id] or since_s for record_id in inputs.undated_ids), default=since_s)
+    return min(now_s, inputs.read_s) - written_s
 
 
 def _limit_s(wait: Wait, inputs: InputState | None, measured: Measurements) -> float:
@@ -206,14 +207,15 @@ def _input_activities(inputs: InputState | None, since_s: float) -> Iterator[Act
         done_s = fed.accepted_s if inputs.output_s is None else inputs.output_s.get(fed.id)
         if done_s is None or fed.id in inputs.undated_ids:
             done_s = math.inf
+        elif done_s > since_s and inputs.last_absent_s.get(fed.id, math.inf) < done_s:
+            # The run knows only when it has read this output, so it assumes the earliest time at which the application can have written it.
+            done_s = max(inputs.last_absent_s[fed.id], fed.sent_s)
         times.append(InputTimes(fed.sent_s, done_s))
     resumed_s = processing_resumed_s(times, since_s, count=inputs.needed_count)
     if inputs.output_s is None:
         yield Activity("accept its input", resumed_s)
-        return
-    if resumed_s < math.inf and inputs.has_output_command:
-        resumed_s = since_s  # The run knows only when it has read such an output, and not when the application wrote it.
-    yield Activity(_WRITE_OUTPUT, resumed_s)
+    else:
+        yield Activity("write the output of all new inputs", resumed_s, is_output=True)
 
 
 def _is_any_instance_starting(seen: Observations, now_s: float) -> bool:

@@ -32,6 +32,8 @@ class Activity(NamedTuple):
     resumed_s: float
     is_due: bool = True
     """Whether the application is known to have such work. A producer whose last attempt has succeeded may simply have finished."""
+    is_output: bool = False
+    """Whether only a reading of the outputs shows this work."""
 
 
 @attrs.frozen(kw_only=True)

@@ -207,7 +207,11 @@ class Flow:
         completed_s = self._completed_s.get(fed.id)
         if completed_s is None or not fed.sent_s < at_s < completed_s:
             return False
-        return any(reader.last_absent_s.get(fed.id, math.inf) < at_s for reader in self.command_readers)
+        return self.last_absent_s(fed) < at_s
+
+    def last_absent_s(self, fed: FedInput) -> float:
+        """Returns when the last reading began that lacked an input's output, or infinity if no command has printed it."""
+        return min((reader.last_absent_s.get(fed.id, math.inf) for reader in self.command_readers), default=math.inf)
 
     def hurry(self) -> None:
         """Starts the output commands without their pause, because the run waits for their output."""

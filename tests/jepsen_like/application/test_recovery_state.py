@@ -82,9 +82,7 @@ def test_undated_output_proves_neither_a_recovery_nor_an_outage() -> None:
     assert not state_after(14, without_commits(), undated, limit_s=5).has_resumed
 
 
-@pytest.mark.parametrize(
-    ("make_run", "waited_s", "is_needed"), [(without_commits, 9, False), (recovered, 9, True), (without_commits, PAST_THE_LIMIT_S, True)]
-)
+@pytest.mark.parametrize(("make_run", "waited_s", "is_needed"), [(without_commits, 9, False), (recovered, 9, True), (silent, 9, False)])
 def test_output_command_is_hurried_only_if_its_result_can_end_the_wait(make_run, waited_s: float, is_needed: bool) -> None:
     seen = make_run().seen
     inputs = InputState(fed=inputs_for(2), output_s={}, has_output_command=True, read_s=5)
@@ -101,7 +99,20 @@ def test_max_outage_ends_the_wait_with_its_own_error() -> None:
 def test_max_outage_leaves_time_for_a_start_for_rare_inputs_and_for_a_slow_output_command() -> None:
     assert isinstance(state_after(13, without_commits(), limit_s=10, follows_failover=False), Waiting)
     assert isinstance(state_after(13, silent(), InputState(fed=inputs_for(1), per_s=1), limit_s=10), Waiting)
-    assert isinstance(state_after(13, silent(), InputState(fed=inputs_for(1), read_s=FAILOVER_S), limit_s=10), Waiting)
+    unread = InputState(fed=inputs_for(1), output_s={}, read_s=FAILOVER_S)
+    assert isinstance(state_after(13, recovered(), unread, limit_s=10), Waiting)
+
+
+def test_slow_output_command_does_not_extend_the_limit_for_a_missing_commit() -> None:
+    unread = InputState(fed=inputs_for(1), output_s={}, read_s=FAILOVER_S)
+    assert not state_after(13, without_commits(), unread, limit_s=10).has_resumed
+
+
+def test_output_stall_lasts_until_the_last_reading_that_lacked_the_output() -> None:
+    fed = inputs_for(1)
+    printed_s = {each.id: FAILOVER_S + 35 for each in fed}
+    inputs = InputState(fed=fed, output_s=printed_s, has_output_command=True, last_absent_s=dict.fromkeys(printed_s, FAILOVER_S + 28))
+    assert state_after(36, recovered(), inputs).took_s == pytest.approx(28)
 
 
 @pytest.mark.parametrize(

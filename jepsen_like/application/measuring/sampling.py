@@ -137,7 +137,7 @@ class Sampling:
             count = sum(map(len, self._appearances()))
             if count == count_before:
                 return
-            self._await_reading(self._flow.read_s + thresholds.FURTHER_RECORDS_S)
+            self._await_reading(time.time() + thresholds.FURTHER_RECORDS_S)
 
     def _await_reading(self, since_s: float) -> None:
         self._watch.wait(lambda: self._flow.read_s >= since_s, timeout_s=math.inf, doing="counting the records for each input")

@@ -37,6 +37,8 @@ class Recovery:
     """Whether the input was paused."""
     after_return_s: float | None = None
     """If the application did not resume while the fault lasted, how long it needed after its end. Infinity means not soon."""
+    return_took_s: float = 0.0
+    """The time between the two waits, in which the fault ended. The application may have resumed at any moment of it."""
 
 
 def longest_recoveries_s(seen: Observations, recoveries: Sequence[Recovery]) -> dict[FaultSpan, float]:
@@ -69,6 +71,8 @@ def check_recoveries(seen: Observations, recoveries: Sequence[Recovery]) -> Iter
                 end = f"{end} and the input had continued" if recovery.absent_nodes else "the input had continued"
             if recovery.after_return_s == math.inf:
                 example += f" It was still stalled {SLOW_NOTICE_S:.0f} s after {end}."
+            elif recovery.return_took_s > SLOW_NOTICE_S:
+                example += f" It worked again when {end}, but that took {recovery.return_took_s:.0f} s, so it may not be the reason."
             else:
                 example += f" It resumed as soon as {end}, after {recovery.after_return_s:.1f} s."
         ended_s = recovery.since_s + recovery.took_s

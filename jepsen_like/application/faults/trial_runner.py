@@ -218,7 +218,11 @@ class TrialRunner:
         """Waits briefly to see whether the end of the fault has cured the latest stall, and adds that to its record."""
         state = self._recovery.measure(Wait(fault_s=stall.fault_s, needs_commits=True, limit_s=thresholds.SLOW_NOTICE_S))
         if isinstance(state, Recovery):
-            self._ending.recoveries[-1] = attrs.evolve(stall, after_return_s=state.took_s if state.has_resumed else math.inf)
+            self._ending.recoveries[-1] = attrs.evolve(
+                stall,
+                after_return_s=state.took_s if state.has_resumed else math.inf,
+                return_took_s=state.since_s - (stall.since_s + stall.took_s),
+            )
         return self._ending.recoveries[-1]
 
     def _stalled(self, trial: Trial, stall: Recovery) -> TrialResult:

@@ -191,8 +191,13 @@ def test_usual_rare_and_passing_rejections_are_no_stall(without_faults, after_th
     assert gateway_state(without_faults, after_the_fault).took_s < 10
 
 
-@pytest.mark.parametrize(("after_return_s", "text"), [(0.3, "resumed as soon as node 1 had returned"), (math.inf, "was still stalled")])
-def test_stall_says_whether_the_return_of_the_broker_ended_it(after_return_s: float, text: str) -> None:
-    stall = attrs.evolve(state_after(PAST_THE_LIMIT_S, silent(), absent_nodes=(1,)), after_return_s=after_return_s)
+@pytest.mark.parametrize(
+    ("return_took_s", "after_return_s", "text"),
+    [(3, 0.3, "resumed as soon as node 1 had returned"), (18, 0.3, "may not be the reason"), (3, math.inf, "was still stalled")],
+)
+def test_stall_says_whether_the_return_of_the_broker_ended_it(return_took_s: float, after_return_s: float, text: str) -> None:
+    stall = attrs.evolve(
+        state_after(PAST_THE_LIMIT_S, silent(), absent_nodes=(1,)), after_return_s=after_return_s, return_took_s=return_took_s
+    )
     [error] = working().verdict(Ending(recoveries=[stall])).errors
     assert text in error.example

@@ -62,7 +62,8 @@ def find_losses(seen: Observations, logs: Logs, traces: Traces, comparison: Comp
     # The application is still at work, so an input is lost only if the application has finished with it.
     overdue_s = seen.end_s - overdue_after_s(seen)
     if seen.output_grew_s > overdue_s:
-        return _losses(missing, lost=[], reason=f"the output was still growing when --catch-up was over. {_MORE_TIME}")
+        rule = f"A loss counts only after {overdue_after_s(seen):.0f} s without growth."
+        return _losses(missing, lost=[], reason=f"the output was still growing when --catch-up was over. {rule} {_MORE_TIME}")
     if waiting := _waiting_in_own_topics(seen, logs, traces, missing):
         lost = [record_id for record_id in _committed(logs, traces, missing, before_s=overdue_s) if record_id not in waiting]
         return _losses(missing, lost=lost, reason=f"they are waiting in one of the application's own topics. {_MORE_TIME}")

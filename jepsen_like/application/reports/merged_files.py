@@ -108,7 +108,8 @@ def _finding_lines(alike: list[Json]) -> Iterator[str]:
             yield from ("", f"  {_heading(finding)}")
             yield from labelled_lines(_details(finding), indent=4)
         else:
-            text = f"{finding['part']}, {finding['client_id'] or 'application'}: {finding['summary']}"
+            summaries = "; ".join(f"{each['client_id'] or 'application'}: {each['summary']}" for each in (finding, *finding["related"]))
+            text = f"{finding['part']}, {summaries}"
             yield from labelled_lines([("Also in", text)], indent=4)
         if plan:
             yield f"    Short plan   {plan['command']}"

@@ -189,7 +189,7 @@ class Router:
             raise DecodeError(f"API key {key} is not supported")
         if key != ApiKey.API_VERSIONS:
             raise DecodeError(f"version {header.api_version} of {APIS[key].name} is not supported")
-        slot = connection.reserve(api_key=ApiKey.API_VERSIONS, now_ms=now_ms)
+        slot = connection.reserve(api_key=ApiKey.API_VERSIONS, now_ms=now_ms, changes=False)
         in_version_zero = RequestHeader(header.api_key, 0, header.correlation_id, header.client_id)
         slot.complete([encode_response(in_version_zero, unsupported_version())])
         self._schedule_flush(connection)

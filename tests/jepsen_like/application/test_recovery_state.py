@@ -82,7 +82,9 @@ def test_undated_output_proves_neither_a_recovery_nor_an_outage() -> None:
     assert not state_after(14, without_commits(), undated, limit_s=5).has_resumed
 
 
-@pytest.mark.parametrize(("make_run", "waited_s", "is_needed"), [(without_commits, 9, False), (recovered, 9, True), (silent, 9, False)])
+@pytest.mark.parametrize(
+    ("make_run", "waited_s", "is_needed"), [(without_commits, 9, False), (recovered, 9, True), (without_commits, PAST_THE_LIMIT_S, True)]
+)
 def test_output_command_is_hurried_only_if_its_result_can_end_the_wait(make_run, waited_s: float, is_needed: bool) -> None:
     seen = make_run().seen
     inputs = InputState(fed=inputs_for(2), output_s={}, has_output_command=True, read_s=5)

@@ -187,6 +187,7 @@ class BrokerNode:
             Component(timers_of(directories), None if directories is None else directories.process_pending),
             # The lifecycle's deadline includes the session's.
             Component(Timers(self._apply_session_state, next_deadline_ms=None), self._release_requests, stage=Stage.REQUESTS),
+            Component(wall_clock_timers_of(components.router.order)),
             Component(wall_clock_timers_of(components.logs), self._process_logs, stage=Stage.STORAGE),
             Component(Timers(components.replicas.tick, next_deadline_ms=None, uses_wall_clock=True)),
             Component(wall_clock_timers_of(components.groups), drain=components.groups.drain),
@@ -453,8 +454,7 @@ class BrokerNode:
 
         # The fast paths: the replicas and Raft run alone, unless they have work for another component.
         moved = self._replication.process_pending(now_ms, now_ms + self._wall_offset_ms)
-        can_resume = self._to_flush and components.router.order.can_resume(self._to_flush)
-        if moved or can_resume or is_stopping or components.logs.has_pending_work or self._transactions.local_requests:
+        if moved or is_stopping or components.logs.has_pending_work or self._transactions.local_requests:
             self.mark_dirty()
         if not self._dirty and components.raft.has_new_input and self._process_raft(now_ms):
             self.mark_dirty()
@@ -473,6 +473,8 @@ class BrokerNode:
             for connection in self._to_flush:
                 connection.flush_scheduled = False
                 effects.append(Flush(connection))
+                if components.router.order.schedule_next(connection, now_ms):
+                    self._listed_deadline_ms = None
             self._to_flush.clear()
         return effects
 
@@ -493,11 +495,11 @@ class BrokerNode:
 
     def _process_all(self, now_ms: int) -> None:
         """Runs every component, in as many rounds as their outputs need."""
-        wall_ms, order = now_ms + self._wall_offset_ms, self._components.router.order
+        wall_ms = now_ms + self._wall_offset_ms
         while self._dirty:
             moved = self._process_round(now_ms)
             moved = self._replication.process_pending(now_ms, wall_ms) or moved
-            self._dirty = moved or order.can_resume(self._to_flush) or bool(self._transactions.local_requests)
+            self._dirty = moved or bool(self._transactions.local_requests)
 
     def _process_round(self, now_ms: int) -> bool:
         """Runs every component but the replicas once. Returns whether another round is needed."""
@@ -529,14 +531,10 @@ class BrokerNode:
         return True
 
     def _release_requests(self, now_ms: int) -> bool:
-        """Serves the client requests that no longer have to wait for the session, for an earlier request or for the broker's start."""
+        """Serves the client requests that no longer have to wait for the session or for the broker's start."""
         # After new metadata, the replicas must pass new leaderships on to the coordinators before any held request is served.
         # They do that between two rounds.
         moved = not self._round_made_progress and self._apply_session_state(now_ms)
-        order = self._components.router.order
-        if order.can_resume(self._to_flush):
-            order.resume(now_ms, now_ms + self._wall_offset_ms)
-            moved = True
         if not self._early:
             return moved
         if self._metadata.serving:

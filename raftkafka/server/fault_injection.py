@@ -141,7 +141,7 @@ class FaultInjectingNode(NodeWrapper):
         if parking:
             self._parked[conn] = [bytes(frame)]
         elif request is not None and request.is_incremental_fetch and any(rule.error is not None for rule in matching):
-            conn.reserve(api_key=FETCH_KEY, now_ms=now_ms, changes=False).complete([request.session_not_found()])
+            conn.reserve(api_key=FETCH_KEY, now_ms=now_ms).complete([request.session_not_found()])
             self._effects.append(Flush(conn))
         elif request is not None and (rules := [rule for rule in matching if rule.count_match()]):
             self._apply(rules, conn, request, now_ms)
@@ -153,7 +153,7 @@ class FaultInjectingNode(NodeWrapper):
         errors, withheld = self._errors(rules, request)
         lost = any(rule.lost for rule in rules)
         is_dropped = any(rule.lost and not rule.carried_out for rule in rules)
-        gate = conn.reserve(api_key=request.header.api_key, now_ms=now_ms, changes=False)
+        gate = conn.reserve(api_key=request.header.api_key, now_ms=now_ms, is_gate=True)
         if is_dropped:
             self._broken.add(conn)
         for key, index, records in request.batches_of(withheld):
@@ -161,7 +161,7 @@ class FaultInjectingNode(NodeWrapper):
         if not is_dropped and len(withheld) < len(request.parts):
             self.node.frame_received(conn, request.without(withheld) if errors else request.frame, now_ms)
         elif request.has_response:
-            conn.reserve(api_key=request.header.api_key, now_ms=now_ms, changes=False).complete([])
+            conn.reserve(api_key=request.header.api_key, now_ms=now_ms).complete([])
         response = conn.slots[-1]
         if response is gate:  # acks=0 has no response, so the client learns of an error by a closed connection, as usual
             _open(gate)

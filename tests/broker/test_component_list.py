@@ -23,6 +23,7 @@ def test_every_component_with_timers_is_in_the_list() -> None:
     held = [
         *vars(node).values(),
         *vars(node._transactions).values(),
+        components.router.order,
         *vars(components.controller_host).values(),
         *attrs.astuple(components, recurse=False),
         *attrs.astuple(components.services, recurse=False),

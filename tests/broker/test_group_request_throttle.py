@@ -39,6 +39,7 @@ def test_producers_are_served_during_a_burst_of_heartbeats() -> None:
         node.send(connection, _joining(number))
     assert sum(bool(node.frames(connection)) for connection in connections) == MAX_BURST
     assert produce_values(node, "orders", b"a").error_code == 0
+    node.send(connections[-1], _joining(MEMBERS))
     node.node.connection_closed(connections[-1], node.now_ms)
     steps = 0
     while node.node.components.scheduler:
@@ -48,6 +49,7 @@ def test_producers_are_served_during_a_burst_of_heartbeats() -> None:
     members = {member for table in _tables(node) for member in table}
     assert members == {f"m{number}" for number in range(MEMBERS - 1)}
     assert all(node.frames(connection) for connection in connections[MAX_BURST:-1])
+    assert node.node.components.router.order.waiting_count == 0, "a request behind a dropped one is dropped too"
 
 
 @pytest.mark.parametrize("modules", [LAZY_MODULES[HEARTBEAT], ("group.missing", "group.lost")])

@@ -99,7 +99,7 @@ def test_connection_with_pending_responses_stays_open() -> None:
     """Otherwise a non-idempotent producer would resend records that may be committed."""
     node = isolated_node(in_sync=(1, 2, 3))
     connection = node.connect()
-    waiting = connection.reserve(api_key=3, now_ms=0, changes=False)
+    waiting = connection.reserve(api_key=3, now_ms=0, is_gate=True)  # A gate holds back responses, but delays no request.
     node.send(connection, encode_request(API_KEY, VERSION, 7, "test", NAMED)[4:])
     node.run(1_000)
     assert node.closed == []

@@ -1,24 +1,25 @@
-"""A client reads its own writes: a request starts only after the earlier writes on its connection have completed."""
+"""A request other than Produce and Fetch starts only after the broker has responded to the earlier ones on its connection."""
 
 from __future__ import annotations
 
 from typing import Any
 
 from raftkafka.base.disk import Persist
-from raftkafka.broker.handlers import SUPPORTED_APIS
-from raftkafka.broker.network.connection import Connection, ResponseSlot
-from raftkafka.broker.requests.ordering import READS, RequestOrder, must_wait
+from raftkafka.broker.effects import Flush
+from raftkafka.broker.network.connection import Connection
 from raftkafka.protocol.framing import encode_request, read_message, read_response_header
 from raftkafka.protocol.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
+from raftkafka.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from raftkafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse
+from raftkafka.protocol.messages.metadata import MetadataRequest
 from raftkafka.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from raftkafka.protocol.registry import APIS
 from raftkafka.storage.record_batch import build_batch
 from tests.broker.one_node import OneNode
 from tests.broker.records import record
 
-PRODUCE, JOIN_GROUP, DESCRIBE_GROUPS = 0, 11, 15
+PRODUCE, FETCH, METADATA, JOIN_GROUP, DESCRIBE_GROUPS = 0, 1, 3, 11, 15
 
 
 def read(frame: bytes, api_key: int, version: int) -> Any:
@@ -68,53 +69,33 @@ def test_produce_overtakes_one_that_waits_for_a_stalled_disk_and_responses_keep_
     assert [read(frame, PRODUCE, 9).responses[0].name for frame in node.frames(connection)] == ["stalled", "free"]
 
 
-class Client:
-    """A connection whose responses the test completes."""
-
-    def __init__(self) -> None:
-        self.connection = Connection(listener="PLAINTEXT", peer="127.0.0.1:50000")
-        self.order = RequestOrder()
-        self.begun: list[str] = []
-
-    def send_request(self, name: str, *, changes: bool) -> ResponseSlot:
-        waits = must_wait(self.connection)
-        slot = self.connection.reserve(api_key=3, now_ms=0, changes=changes)
-        if waits:
-            self.order.wait(slot, lambda now_ms, wall_ms: self.begun.append(name))
-        else:
-            self.begun.append(name)
-        return slot
-
-    def respond(self, slot: ResponseSlot) -> None:
-        slot.complete([b""])
-        self.connection.flush_scheduled = True
-        if self.order.can_resume([self.connection]):
-            self.order.resume(0, 0)
+def connection_with_long_fetch(node: OneNode) -> Connection:
+    node.create_topic("empty")
+    topic = FetchTopic(topic="empty", partitions=[FetchPartition(partition=0, fetch_offset=0, partition_max_bytes=1_000)])
+    connection = node.connect()
+    node.send(connection, encode_request(FETCH, 11, 0, "test", FetchRequest(max_wait_ms=500, min_bytes=1, topics=[topic]))[4:])
+    return connection
 
 
-def test_requests_wait_only_for_writes() -> None:
-    client = Client()
-    client.send_request("first read", changes=False)
-    change = client.send_request("change", changes=True)
-    client.send_request("second read", changes=False)
-    client.send_request("third read", changes=False)
-    assert client.begun == ["first read", "change"]
-    client.respond(change)
-    assert client.begun == ["first read", "change", "second read", "third read"]
+def test_metadata_behind_a_long_fetch_has_the_state_after_that_wait() -> None:
+    node = OneNode()
+    connection = connection_with_long_fetch(node)
+    node.send(connection, encode_request(METADATA, 9, 1, "test", MetadataRequest(topics=None))[4:])
+    node.create_topic("new")
+    node.run(600)
+    _, metadata = node.frames(connection)
+    assert "new" in [topic.name for topic in read(metadata, METADATA, 9).topics]
 
 
-def test_writes_wait_for_each_other() -> None:
-    client = Client()
-    first, second = client.send_request("first", changes=True), client.send_request("second", changes=True)
-    client.send_request("read", changes=False)
-    client.respond(first)
-    assert client.begun == ["first", "second"]
-    client.respond(second)
-    assert client.begun == ["first", "second", "read"]
-    assert not client.order.can_resume([client.connection])
-
-
-def test_describe_and_list_apis_count_as_reads() -> None:
-    """A new read-only API must be added to `READS`."""
-    telling = {key for key in SUPPORTED_APIS if "Describe" in APIS[key].name or APIS[key].name.startswith("List")}
-    assert telling <= READS
+def test_each_waiting_request_starts_after_the_previous_response_was_sent() -> None:
+    node = OneNode()
+    connection = connection_with_long_fetch(node)
+    for number in (1, 2):
+        node.send(connection, encode_request(METADATA, 9, number, "test", MetadataRequest(topics=None))[4:])
+    node.run(450)
+    unanswered_counts = []
+    for now_ms in range(node.now_ms, node.now_ms + 100):
+        node.node.tick(now_ms)
+        if Flush(connection) in node.node.process_pending(now_ms):
+            unanswered_counts.append(len(connection.slots))
+    assert unanswered_counts == [2, 1, 0]

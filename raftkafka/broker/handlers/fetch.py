@@ -43,7 +43,7 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
     version = context.api_version
     request = decode_fetch_request(frame, offset, version)
     connection = context.connection
-    slot = connection.reserve(api_key=API_KEY, now_ms=context.now_ms, changes=False, request_bytes=len(frame))
+    slot = connection.reserve(api_key=API_KEY, now_ms=context.now_ms, request_bytes=len(frame))
     quotas = services.quotas
     waits_ms = 0
     denied = (

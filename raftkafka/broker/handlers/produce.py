@@ -77,7 +77,7 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
         if wait_ms:
             services.muted.mute(connection, context.now_ms + wait_ms)
             throttle_ms = max(throttle_ms, wait_ms)
-    slot = None if request.acks == 0 else connection.reserve(api_key=API_KEY, now_ms=context.now_ms, changes=True)
+    slot = None if request.acks == 0 else connection.reserve(api_key=API_KEY, now_ms=context.now_ms)
 
     def done(results: list[ProducePartitionResult]) -> None:
         all_results = [*rejected, *results] if rejected else results

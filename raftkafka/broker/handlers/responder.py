@@ -19,7 +19,6 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.broker.metrics.request_counts import RequestCounts, rounded
 from raftkafka.broker.network.connection import Connection
-from raftkafka.broker.requests.ordering import READS
 from raftkafka.protocol.framing import RequestHeader, encode_response
 from raftkafka.protocol.schema import field_specs
 
@@ -77,7 +76,6 @@ class Respond:
         self.slot = connection.reserve(
             api_key=header.api_key,
             now_ms=now_ms,
-            changes=header.api_key not in READS and not connection.is_peer,
             request_bytes=request_bytes,
         )
 

@@ -235,7 +235,7 @@ class Authenticator:
         self._respond(connection, header, SaslAuthenticateResponse(auth_bytes=payload, session_lifetime_ms=lifetime_ms), now_ms)
 
     def _respond(self, connection: Connection, header: RequestHeader, response: object, now_ms: int) -> None:
-        slot = connection.reserve(api_key=header.api_key, now_ms=now_ms, changes=False)
+        slot = connection.reserve(api_key=header.api_key, now_ms=now_ms)
         slot.complete([_encoded(header, response)])
         self._schedule_flush(connection)
 
@@ -245,7 +245,7 @@ class Authenticator:
         A raw token gets no response. Its connection is only closed.
         """
         self._emit(observed("authentication-failed", listener=connection.listener, peer=connection.peer, reason=reason))
-        slot = None if header is _RAW else connection.reserve(api_key=header.api_key, now_ms=now_ms, changes=False)
+        slot = None if header is _RAW else connection.reserve(api_key=header.api_key, now_ms=now_ms)
         payload = b"" if slot is None else _encoded(header, response)
         due_ms = now_ms + self._delay_ms
         self._delayed_errors.append(_DelayedError(due_ms, connection, slot, payload, reason))

@@ -23,15 +23,15 @@ ANONYMOUS = "User:ANONYMOUS"
 class ResponseSlot:
     """The position of one response in its connection's queue. `buffers` is None until the response is ready.
 
-    `changes` is true if the request may modify state that later requests read. `api_key` and `arrived_ms` are kept for
+    A *gate* belongs to no request: fault injection uses it to hold back the responses behind it. `api_key` and `arrived_ms` are kept for
     `metrics.request_counts`.
     """
 
-    __slots__ = ("api_key", "arrived_ms", "buffers", "changes", "connection", "request_bytes")
+    __slots__ = ("api_key", "arrived_ms", "buffers", "connection", "is_gate", "request_bytes")
 
     api_key: int
     arrived_ms: int
-    changes: bool
+    is_gate: bool
     request_bytes: int
 
     def __init__(self, connection: Connection) -> None:
@@ -126,12 +126,12 @@ class Connection:
         self.is_peer = False
         """Whether another broker sends requests on this connection. It accepts responses in any order (`inter_broker_client.py`)."""
 
-    def reserve(self, *, api_key: int, now_ms: int, changes: bool = True, request_bytes: int = 0) -> ResponseSlot:
+    def reserve(self, *, api_key: int, now_ms: int, is_gate: bool = False, request_bytes: int = 0) -> ResponseSlot:
         """Appends a slot to the response queue. `request_bytes` is the memory that the request holds until its response is sent."""
         slot = ResponseSlot(self)
         slot.api_key = api_key
         slot.arrived_ms = now_ms
-        slot.changes = changes
+        slot.is_gate = is_gate
         slot.request_bytes = request_bytes
         self.pending_request_bytes += request_bytes
         self.slots.append(slot)

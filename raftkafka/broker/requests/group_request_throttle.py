@@ -13,7 +13,6 @@ from collections import deque
 from collections.abc import Callable
 
 from raftkafka.base.scheduler import LONG_STEP_NEXT, CooperativeScheduler, CooperativeTask
-from raftkafka.broker.network.connection import Connection
 from raftkafka.protocol.api_keys import ApiKey
 
 MEMBERS_KEYS = frozenset(
@@ -66,7 +65,7 @@ class GroupRequestThrottle:
     def __init__(self, scheduler: CooperativeScheduler, *, loading_takes_time: bool) -> None:
         self._scheduler = scheduler
         self._unloaded = dict(LAZY_MODULES) if loading_takes_time else {}
-        self._waiting: deque[tuple[int, Connection, Begin]] = deque()
+        self._waiting: deque[tuple[int, Begin]] = deque()
         self._since_ms = self._count = 0
 
     def count_request(self, api_key: int, now_ms: int) -> bool:
@@ -80,19 +79,18 @@ class GroupRequestThrottle:
         self._count += 1
         return bool(self._waiting) or self._count > MAX_BURST
 
-    def wait(self, api_key: int, connection: Connection, begin: Begin) -> None:
-        """Queues a request. It is dropped if its connection closes before it starts."""
+    def wait(self, api_key: int, begin: Begin) -> None:
+        """Queues a request."""
         if not self._waiting:
             self._scheduler.add(self._process_queue())
-        self._waiting.append((api_key, connection, begin))
+        self._waiting.append((api_key, begin))
 
     def _process_queue(self) -> CooperativeTask:
         while self._waiting:
-            api_key, connection, begin = self._waiting[0]
+            api_key, begin = self._waiting[0]
             if api_key in self._unloaded:
                 yield from self._load(api_key)
-            if not connection.closed:
-                begin(self._scheduler.now_ms)
+            begin(self._scheduler.now_ms)
             self._waiting.popleft()
             yield US_PER_REQUEST
 

@@ -1,99 +1,76 @@
-"""Delays a request until the earlier writes on its connection have completed.
+"""Delays a request until the broker has sent the responses to the earlier requests on its connection, as a Kafka broker does.
 
-A Kafka broker starts a request only after it has responded to the previous one, so a client reads its own writes: an OffsetFetch sees the
-preceding OffsetCommit. This broker processes the requests of a connection concurrently and orders only the responses. That speeds up
-Produce, Fetch and consecutive reads. Any other request that follows a pending write waits here.
+A client therefore reads its own writes, and a Metadata request behind a long Fetch gets the state from after that wait. Produce and Fetch
+requests do not wait, which increases their throughput. Neither do the requests of another broker, whose responses need no order.
 
-Invariants
-- A request other than Produce and Fetch starts only when every earlier request on its connection that may modify state has a response.
-- A waiting request reserves its response slot when it arrives.
+Responses that arrive together can also stall a client: an idle librdkafka consumer then keeps losing its coordinator.
+
+Invariant: a waiting request reserves its response slot when it arrives.
 """
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 
+from raftkafka.base.never import NEVER_MS
 from raftkafka.broker.network.connection import Connection, ResponseSlot
-from raftkafka.protocol.api_keys import ApiKey
-
-READS = frozenset(
-    {
-        ApiKey.FETCH,
-        ApiKey.LIST_OFFSETS,
-        ApiKey.METADATA,
-        ApiKey.OFFSET_FETCH,
-        ApiKey.FIND_COORDINATOR,
-        ApiKey.HEARTBEAT,
-        ApiKey.DESCRIBE_GROUPS,
-        ApiKey.LIST_GROUPS,
-        ApiKey.API_VERSIONS,
-        ApiKey.OFFSET_FOR_LEADER_EPOCH,
-        ApiKey.DESCRIBE_ACLS,
-        ApiKey.DESCRIBE_CONFIGS,
-        ApiKey.DESCRIBE_LOG_DIRS,
-        ApiKey.LIST_PARTITION_REASSIGNMENTS,
-        ApiKey.DESCRIBE_CLIENT_QUOTAS,
-        ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS,
-        ApiKey.DESCRIBE_QUORUM,
-        ApiKey.DESCRIBE_CLUSTER,
-        ApiKey.DESCRIBE_PRODUCERS,
-        ApiKey.DESCRIBE_TRANSACTIONS,
-        ApiKey.LIST_TRANSACTIONS,
-        ApiKey.CONSUMER_GROUP_DESCRIBE,
-        ApiKey.LIST_CONFIG_RESOURCES,
-        ApiKey.DESCRIBE_TOPIC_PARTITIONS,
-        ApiKey.SHARE_GROUP_DESCRIBE,
-        ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS,
-        ApiKey.DESCRIBE_FAILURES,
-    }
-)
-"""The APIs that modify no state that a client can read. Later requests do not wait for them."""
 
 Begin = Callable[[int, int], None]
 """Starts processing a request. The arguments are the monotonic time and the wall-clock time in ms."""
 
 
 class RequestOrder:
-    """The waiting requests of all connections."""
+    """The waiting requests of all connections. A timer starts them, so that the runtime first sends the previous response."""
 
     def __init__(self) -> None:
-        self._waiting: dict[Connection, deque[tuple[ResponseSlot, Begin]]] = {}
+        self._waiting: dict[ResponseSlot, Begin] = {}
+        self._ready: list[Begin] = []
+        self._due_ms = NEVER_MS
 
     def wait(self, slot: ResponseSlot, begin: Begin) -> None:
-        """Queues a request. `resume` calls `begin` when the earlier writes on the connection have completed."""
-        self._waiting.setdefault(slot.connection, deque()).append((slot, begin))
+        """Queues a request until the earlier ones on its connection have a response."""
+        self._waiting[slot] = begin
+
+    def drop_requests_of(self, connection: Connection) -> None:
+        """Forgets the waiting requests of a closed connection whose current request will get no response."""
+        for slot in connection.slots:
+            self._waiting.pop(slot, None)
 
     @property
     def waiting_count(self) -> int:
         """The number of waiting requests."""
-        return sum(map(len, self._waiting.values()))
+        return len(self._waiting) + len(self._ready)
 
-    def can_resume(self, connections: Iterable[Connection]) -> bool:
-        """Returns whether a waiting request can start on one of these connections, which have just completed responses."""
-        waiting = self._waiting
-        return bool(waiting) and any(each in waiting and may_begin(waiting[each][0][0]) for each in connections)
-
-    def resume(self, now_ms: int, wall_ms: int) -> None:
-        """Starts the requests that no longer have to wait, on the connections that have just completed a response."""
-        for connection, waiting in [(each, waiting) for each, waiting in self._waiting.items() if each.flush_scheduled]:
-            while waiting and may_begin(waiting[0][0]):
-                _, begin = waiting.popleft()
-                begin(now_ms, wall_ms)
-            if not waiting:
-                del self._waiting[connection]
-
-
-def may_begin(slot: ResponseSlot) -> bool:
-    """Returns whether all writes before this slot have completed."""
-    for earlier in slot.connection.slots:
-        if earlier is slot:
-            break
-        if earlier.changes and earlier.buffers is None:
+    def schedule_next(self, connection: Connection, now_ms: int) -> bool:
+        """Schedules the next request of a connection whose responses the runtime is about to send. Returns whether there is one."""
+        if not self._waiting:
             return False
-    return True
+        slot = _first_unanswered(connection)
+        if slot is None or slot not in self._waiting:
+            return False
+        self._ready.append(self._waiting.pop(slot))
+        self._due_ms = min(self._due_ms, now_ms)
+        return True
+
+    def next_deadline_ms(self) -> int:
+        return self._due_ms
+
+    def tick(self, now_ms: int, wall_ms: int) -> None:
+        """Starts the scheduled requests."""
+        ready = self._ready
+        self._ready = []
+        self._due_ms = NEVER_MS
+        for begin in ready:
+            begin(now_ms, wall_ms)
 
 
 def must_wait(connection: Connection) -> bool:
     """Returns whether a new request on this connection would have to wait."""
-    return any(slot.changes and slot.buffers is None for slot in connection.slots)
+    return not connection.is_peer and _first_unanswered(connection) is not None
+
+
+def _first_unanswered(connection: Connection) -> ResponseSlot | None:
+    for slot in connection.slots:
+        if slot.buffers is None and not slot.is_gate:
+            return slot
+    return None

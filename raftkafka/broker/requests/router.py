@@ -168,11 +168,16 @@ class Router:
             except Exception as error:
                 respond.failed(error)
 
+        def begin_unless_closed(now_ms: int) -> None:
+            if context.connection.closed:
+                self.order.drop_requests_of(context.connection)
+            else:
+                begin(now_ms, context.wall_ms + now_ms - context.now_ms)
+
         if waits_for_earlier:
             self.order.wait(respond.slot, begin)
         elif is_throttled:
-            wall_offset_ms = context.wall_ms - context.now_ms
-            self._group_throttle.wait(header.api_key, context.connection, lambda now_ms: begin(now_ms, now_ms + wall_offset_ms))
+            self._group_throttle.wait(header.api_key, begin_unless_closed)
         else:
             begin(context.now_ms, context.wall_ms)
 
@@ -189,7 +194,7 @@ class Router:
             raise DecodeError(f"API key {key} is not supported")
         if key != ApiKey.API_VERSIONS:
             raise DecodeError(f"version {header.api_version} of {APIS[key].name} is not supported")
-        slot = connection.reserve(api_key=ApiKey.API_VERSIONS, now_ms=now_ms, changes=False)
+        slot = connection.reserve(api_key=ApiKey.API_VERSIONS, now_ms=now_ms)
         in_version_zero = RequestHeader(header.api_key, 0, header.correlation_id, header.client_id)
         slot.complete([encode_response(in_version_zero, unsupported_version())])
         self._schedule_flush(connection)

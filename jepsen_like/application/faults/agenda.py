@@ -169,18 +169,19 @@ class Agenda:
             self._claims.stop()
 
     def _unclaimed(self) -> list[Trial]:
-        return [trial for trial in self.pending if not self._claims.is_claimed(trial.name)]
+        names = self._claims.unclaimed(trial.name for trial in self.pending)
+        return [trial for trial in self.trials if trial.name in names]
 
-    def _estimate_s(self, trial: Trial) -> float:
-        return self._expected_s[trial.name] * statistics.median(self._slowdowns[-_RECENT_TRIALS:])
+    def _estimate_s(self, *trials: Trial) -> float:
+        return sum(self._expected_s[trial.name] for trial in trials) * statistics.median(self._slowdowns[-_RECENT_TRIALS:])
 
     def _remaining_s(self, current: Trial, began_s: float) -> float:
         """Returns how long the run will probably still take."""
         current_s = max(0.0, began_s + self._estimate_s(current) - time.time())
         later = self._unclaimed()
         job_count = self._application.selection.job_count
-        round_s = sum(self._estimate_s(trial) for trial in later if trial.is_in_round) / job_count
-        others_s = sum(self._estimate_s(trial) for trial in later if not trial.is_in_round) / job_count
+        round_s = self._estimate_s(*(trial for trial in later if trial.is_in_round)) / job_count
+        others_s = self._estimate_s(*(trial for trial in later if not trial.is_in_round)) / job_count
         if self.round_left_s is not None:
             round_s = max(0.0, self.round_left_s)
         least_s = current_s + estimates.ending_s(self._watch.course.measured)
@@ -189,7 +190,7 @@ class Agenda:
     def _require_essentials_within_budget(self) -> None:
         missed = [trial for trial in self.trials if trial.is_essential and self._results[trial.name].reason == OVER_BUDGET]
         if missed:
-            needed_s = sum(map(self._estimate_s, missed))
+            needed_s = self._estimate_s(*missed)
             text = f"{OVER_BUDGET} for {counted(len(missed), 'essential trial')}. Raise it by about {needed_s:.0f} s, or use more --jobs."
             self._ending.omissions.insert(0, Omission(Reason.UNMET, text))
 

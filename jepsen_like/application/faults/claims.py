@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import hashlib
+import os
+from collections.abc import Iterable
 from pathlib import Path
 
 _STOP_FILE = "stop"
@@ -17,13 +19,18 @@ class Claims:
     def try_claim(self, trial_name: str) -> bool:
         """Claims a trial. Returns false if another job has it."""
         try:
-            self._path_of(trial_name).touch(exist_ok=False)
+            (self._directory / _file_name_of(trial_name)).touch(exist_ok=False)
         except FileExistsError:
             return False
         return True
 
     def is_claimed(self, trial_name: str) -> bool:
-        return self._path_of(trial_name).exists()
+        return (self._directory / _file_name_of(trial_name)).exists()
+
+    def unclaimed(self, trial_names: Iterable[str]) -> set[str]:
+        """Returns the names that no job has claimed. It reads the directory once, because a thorough run has hundreds of trials."""
+        file_names = set(os.listdir(self._directory))
+        return {name for name in trial_names if _file_name_of(name) not in file_names}
 
     def stop(self) -> None:
         """Tells all jobs to begin no further trial."""
@@ -33,6 +40,7 @@ class Claims:
     def is_stopped(self) -> bool:
         return (self._directory / _STOP_FILE).exists()
 
-    def _path_of(self, trial_name: str) -> Path:
-        # A name with a topic can be too long for a file, and can differ from another one only in case.
-        return self._directory / hashlib.sha256(trial_name.encode()).hexdigest()
+
+def _file_name_of(trial_name: str) -> str:
+    # A name with a topic can be too long for a file, and can differ from another one only in case.
+    return hashlib.sha256(trial_name.encode()).hexdigest()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import enum
 import math
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 import attrs
 
@@ -83,11 +83,19 @@ class InputState:
     has_output_command: bool = False
     last_absent_s: Mapping[str, float] = attrs.field(factory=dict)
     """For each input that a command has printed, when the last reading began that still lacked it."""
-    undated_ids: Collection[str] = ()
-    """The inputs whose output a command first printed during the wait, but which the application may have written before it."""
     is_output_failing: bool = False
     has_ended: bool = False
     is_running_low: bool = False
+
+    def undated_output_s(self, since_s: float) -> dict[str, float]:
+        """Returns when a command first printed each output that is new since a time, but that the application may have written before."""
+        printed_s = {}
+        for fed in self.fed:
+            done_s = (self.output_s or {}).get(fed.id)
+            earliest_s = max(fed.sent_s, self.last_absent_s.get(fed.id, math.inf))
+            if done_s is not None and earliest_s < since_s < done_s:
+                printed_s[fed.id] = done_s
+        return printed_s
 
 
 def recovery_at(
@@ -142,7 +150,7 @@ def recovery_at(
     ends_at_silence = wait.limit_s is None and not wait.is_stall_allowed
     if not wait.follows_failover and had_time_to_start and (doubt is not None or (ends_at_silence and not has_worked)):
         return Unmeasured(doubt or Obstacle.NO_WORK, has_worked)
-    if _proven_stall_s(slowest, inputs, since_s=since_s, now_s=now_s) <= _limit_s(wait, inputs, measured) + recovery.usual_s:
+    if _proven_stall_s(slowest, inputs, wait, since_s=since_s, now_s=now_s) <= _limit_s(wait, inputs, measured) + recovery.usual_s:
         return Waiting(recovery)
     return recovery if doubt is None else Unmeasured(doubt, has_worked)
 
@@ -152,7 +160,7 @@ def needs_reading(seen: Observations, work: RegularWork, inputs: InputState, wai
     if not inputs.has_output_command:
         return False
     complete_output_s = None if inputs.output_s is None else {fed.id: fed.accepted_s for fed in inputs.fed}
-    best_case = attrs.evolve(inputs, output_s=complete_output_s, last_absent_s={}, undated_ids=(), read_s=now_s)
+    best_case = attrs.evolve(inputs, output_s=complete_output_s, last_absent_s={}, read_s=now_s)
     return not isinstance(recovery_at(seen, work, best_case, wait, since_s=since_s, now_s=now_s), Waiting)
 
 
@@ -174,12 +182,12 @@ def _usual_s(measured: Measurements, *, awaits_commits: bool) -> float:
     return usual_s
 
 
-def _proven_stall_s(missing: Activity, inputs: InputState | None, *, since_s: float, now_s: float) -> float:
+def _proven_stall_s(missing: Activity, inputs: InputState | None, wait: Wait, *, since_s: float, now_s: float) -> float:
     """Returns for how long some work has certainly been missing. The brokers see a request at once, but only a reading shows an output."""
     if inputs is None or inputs.output_s is None or not missing.is_output:
         return now_s - since_s
-    # Undated output proves no recovery, but the application may have just written it.
-    written_s = max((inputs.output_s[record_id] or since_s for record_id in inputs.undated_ids), default=since_s)
+    # Undated output proves no recovery, but the application may have just written it. In a pause, it counts like any other output.
+    written_s = since_s if wait.pause else max(inputs.undated_output_s(since_s).values(), default=since_s)
     return min(now_s, inputs.read_s) - written_s
 
 
@@ -202,10 +210,11 @@ def _input_activities(inputs: InputState | None, since_s: float) -> Iterator[Act
     if inputs.usual_rejections is not None:
         yield Activity("stop rejecting some of its inputs", accepting_since_s(inputs.fed, inputs.usual_rejections, since_s))
         awaited = [fed for fed in inputs.fed if fed.accepted_s is not None]
+    undated_s = inputs.undated_output_s(since_s)
     times = []
     for fed in awaited:
         done_s = fed.accepted_s if inputs.output_s is None else inputs.output_s.get(fed.id)
-        if done_s is None or fed.id in inputs.undated_ids:
+        if done_s is None or fed.id in undated_s:
             done_s = math.inf
         elif done_s > since_s and inputs.last_absent_s.get(fed.id, math.inf) < done_s:
             # The run knows only when it has read this output, so it assumes the earliest time at which the application can have written it.

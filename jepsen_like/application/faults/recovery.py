@@ -84,7 +84,6 @@ class RecoveryWait:
             read_s=flow.read_s,
             has_output_command=bool(flow.command_readers),
             last_absent_s={fed.id: flow.last_absent_s(fed) for fed in recent} if self._judges_output and flow.command_readers else {},
-            undated_ids={fed.id for fed in recent if self._judges_output and flow.is_undated(fed, since_s)},
             is_output_failing=any(reader.failure is not None for reader in flow.command_readers),
             has_ended=flow.feeder.is_done,
             is_running_low=flow.pacer.is_running_low,

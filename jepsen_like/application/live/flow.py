@@ -202,13 +202,6 @@ class Flow:
         """Returns when an input first reached the output, or None if its expectation is not met."""
         return self._completed_s.get(fed.id)
 
-    def is_undated(self, fed: FedInput, at_s: float) -> bool:
-        """Returns whether a command first showed an input's output after a time, although the application may have written it before."""
-        completed_s = self._completed_s.get(fed.id)
-        if completed_s is None or not fed.sent_s < at_s < completed_s:
-            return False
-        return self.last_absent_s(fed) < at_s
-
     def last_absent_s(self, fed: FedInput) -> float:
         """Returns when the last reading began that lacked an input's output, or infinity if no command has printed it."""
         return min((reader.last_absent_s.get(fed.id, math.inf) for reader in self.command_readers), default=math.inf)

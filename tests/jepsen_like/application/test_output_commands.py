@@ -12,6 +12,7 @@ import time_machine
 from hypothesis import given
 from hypothesis import strategies as st
 
+from jepsen_like.application.checks.recovery_state import InputState
 from jepsen_like.application.inputs.ids import IdFinder
 from jepsen_like.application.inputs.settings import Input, InputRecord
 from jepsen_like.application.live.flow import Flow
@@ -122,4 +123,9 @@ def test_line_is_undated_unless_a_later_input_or_a_successful_reading_shows_when
         read([], failure="exited with code 7")
         read([A, C])
         read([A, C, B])
-    assert [fed.id for fed in ledger.all() if flow.is_undated(fed, wait_began_s)] == [A]
+    inputs = InputState(
+        fed=ledger.all(),
+        output_s={fed.id: flow.completed_s(fed) for fed in ledger.all()},
+        last_absent_s={fed.id: flow.last_absent_s(fed) for fed in ledger.all()},
+    )
+    assert list(inputs.undated_output_s(wait_began_s)) == [A]

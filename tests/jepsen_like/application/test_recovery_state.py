@@ -8,6 +8,7 @@ from random import Random
 import attrs
 import pytest
 
+from jepsen_like.application.checks.pauses import Pause
 from jepsen_like.application.checks.recoveries import Recovery
 from jepsen_like.application.checks.recovery_state import InputState, Obstacle, Unmeasured, Wait, Waiting, needs_reading, recovery_at
 from jepsen_like.application.checks.rejections import usual_rejections
@@ -72,14 +73,18 @@ def test_rare_commits_are_awaited_only_on_request() -> None:
 
 
 def test_undated_output_proves_neither_a_recovery_nor_an_outage() -> None:
-    fed = inputs_for(1)
+    fed = [attrs.evolve(each, sent_s=FAILOVER_S - 1) for each in inputs_for(1)]
     printed_s = {each.id: FAILOVER_S + 13 for each in fed}
     dated = InputState(fed=fed, output_s=printed_s, has_output_command=True)
-    undated = attrs.evolve(dated, undated_ids=set(printed_s))
+    undated = attrs.evolve(dated, last_absent_s=dict.fromkeys(printed_s, FAILOVER_S - 1))
     assert state_after(14, recovered(), dated, limit_s=5).has_resumed
     assert isinstance(state_after(14, recovered(), undated, limit_s=5), Waiting)
     assert not state_after(27, recovered(), undated, limit_s=5).has_resumed
     assert not state_after(14, without_commits(), undated, limit_s=5).has_resumed
+
+    pause = Pause(idle_s=0, is_output_due=True, members=frozenset())
+    lacks_the_last = attrs.evolve(undated, output_s=printed_s | {fed[-1].id: None})
+    assert not state_after(14, recovered(), lacks_the_last, limit_s=5, pause=pause).has_resumed
 
 
 @pytest.mark.parametrize(

@@ -113,7 +113,10 @@ def _idle_clients(seen: Observations, tested: _Tested) -> Iterator[str]:
 def _missing_faults(seen: Observations, logs: Logs) -> Iterator[str]:
     """Yields the kinds of fault that would have been relevant to this application, but that the run did not have."""
     if not any(fault.instance for fault in seen.faults):
-        yield "Crashes of the application. They are the trials instance/*, which need --instances or an input, and which --no-crash omits."
+        yield (
+            "Crashes of the application. They are the trials instance/*, which need --instances or an input, and which --no-crash, "
+            "--only and --skip can omit."
+        )
     elif seen.member_events and all(process.instance == 1 for process in seen.processes):
         yield "A zombie whose partitions another instance has taken over. That needs --instances 2."
     if any(send.header.is_transactional for send in seen.sends) and Outcome.ABORTED not in logs.outcomes.values():

@@ -8,10 +8,13 @@ from collections.abc import Iterator, Sequence
 import attrs
 
 from jepsen_like.application import kinds
+from jepsen_like.application.activity import between
 from jepsen_like.application.findings import Incident, fault_during
-from jepsen_like.application.observations import FaultSpan, Observations, grouped
-from jepsen_like.application.thresholds import SLOW_NOTICE_S
+from jepsen_like.application.observations import FaultSpan, Observations, Request, error_name, grouped
+from jepsen_like.application.thresholds import SLOW_NOTICE_S, STUCK_S
+from raftkafka.base.errors import RETRIABLE
 from raftkafka.cluster.faults.targets import nodes_text
+from raftkafka.protocol.registry import APIS
 
 
 @attrs.frozen(kw_only=True)
@@ -65,18 +68,32 @@ def check_recoveries(seen: Observations, recoveries: Sequence[Recovery]) -> Iter
         if not recovery.absent_nodes:
             state = "the cluster was healthy again"
         example = f"At {seen.when(recovery.since_s)}, {state}. From then on, the application {outcome}."
+        ended_s = recovery.since_s + recovery.took_s
+        if not recovery.has_resumed and (request := _abandoned_request(seen, recovery.fault_s, ended_s)) is not None:
+            example += (
+                f" At {seen.when(request.at_s)}, the {APIS[request.api_key].name} request of {request.client} got the retriable error "
+                f"{error_name(request.error)}, and the client sent no further one in that wait."
+            )
         if recovery.after_return_s is not None:
             end = f"{nodes_text(recovery.absent_nodes)} had returned" if recovery.absent_nodes else "the fault had ended"
             if recovery.is_in_pause:
                 end = f"{end} and the input had continued" if recovery.absent_nodes else "the input had continued"
             if recovery.after_return_s == math.inf:
-                example += f" It was still stalled {SLOW_NOTICE_S:.0f} s after {end}."
+                example += f" The application was still stalled {SLOW_NOTICE_S:.0f} s after {end}."
             elif recovery.return_took_s > SLOW_NOTICE_S:
-                example += f" It worked again when {end}, but that took {recovery.return_took_s:.0f} s, so it may not be the reason."
+                example += (
+                    f" The application worked again when {end}, but that took {recovery.return_took_s:.0f} s, so it may not be the reason."
+                )
             else:
-                example += f" It resumed as soon as {end}, after {recovery.after_return_s:.1f} s."
-        ended_s = recovery.since_s + recovery.took_s
+                example += f" The application resumed as soon as {end}, after {recovery.after_return_s:.1f} s."
         yield Incident(kind=kind, client=None, fault=_fault_of(seen, recovery), at_s=ended_s, example=example)
+
+
+def _abandoned_request(seen: Observations, begin_s: float, end_s: float) -> Request | None:
+    """Returns the last request of a period that got a retriable error, and whose client then stopped sending requests of its API."""
+    latest = {(request.client, request.api_key): request for request in between(seen.requests, begin_s, end_s)}
+    abandoned = [request for request in latest.values() if request.error in RETRIABLE and request.at_s < end_s - STUCK_S]
+    return max(abandoned, key=lambda request: request.at_s, default=None)
 
 
 def _fault_of(seen: Observations, recovery: Recovery) -> FaultSpan | None:

@@ -9,7 +9,7 @@ import attrs
 import pytest
 
 from jepsen_like.application.checks.pauses import Pause
-from jepsen_like.application.checks.recoveries import Recovery
+from jepsen_like.application.checks.recoveries import Recovery, check_recoveries
 from jepsen_like.application.checks.recovery_state import InputState, Obstacle, Unmeasured, Wait, Waiting, needs_reading, recovery_at
 from jepsen_like.application.checks.rejections import usual_rejections
 from jepsen_like.application.checks.resumption import regular_work_of
@@ -18,6 +18,7 @@ from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import Process
 from jepsen_like.application.verdict import Ending
 from raftkafka.base.errors import ErrorCode
+from raftkafka.protocol.api_keys import ApiKey
 from tests.jepsen_like.application.build import INVOICES, Run, working
 from tests.jepsen_like.application.test_recovery import FAILOVER_S, copying
 
@@ -208,3 +209,17 @@ def test_stall_says_whether_the_return_of_the_broker_ended_it(return_took_s: flo
     )
     [error] = working().verdict(Ending(recoveries=[stall])).errors
     assert text in error.example
+
+
+@pytest.mark.parametrize(
+    ("failed_s", "retried_s", "is_named"),
+    [(14, 900, True), (14, 15, False), (PAST_THE_LIMIT_S, 900, False)],
+    ids=["abandoned", "retried", "recent"],
+)
+def test_stall_names_a_failed_request_that_was_not_retried(failed_s: float, retried_s: float, is_named: bool) -> None:
+    run = silent()
+    stall = state_after(PAST_THE_LIMIT_S, run)
+    run.request(failed_s, ApiKey.OFFSET_FETCH, error=ErrorCode.NOT_COORDINATOR)
+    run.request(retried_s, ApiKey.OFFSET_FETCH)
+    [incident] = check_recoveries(run.seen, [stall])
+    assert ("the OffsetFetch request of app got the retriable error NOT_COORDINATOR" in incident.example) == is_named

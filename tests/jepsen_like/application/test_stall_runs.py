@@ -45,4 +45,4 @@ def test_pause_of_the_input_shows_a_stall_that_steady_input_cures(tmp_path: Path
     report = json.loads(next(tmp_path.glob("*/report.json")).read_text())
     [stall] = [finding["example"] for finding in report["findings"] if finding["kind"] == "outage-too-long"]
     assert "the last inputs before a pause" in stall, done.output
-    assert "It resumed as soon as the input had continued" in stall
+    assert "resumed as soon as the input had continued" in stall

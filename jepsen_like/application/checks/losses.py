@@ -85,9 +85,14 @@ def suspected_losses(seen: Observations, logs: Logs, traces: Traces, comparison:
     committed_partitions = {commit.partition for commit in logs.commits}
     missing = set(comparison.missing)
     latest_done_s = {traces.partition_of(each): traces.fed[each].sent_s for each in comparison.required if each not in missing}
+    # If the encoding hides its id, an input may be in a partition that merely lags behind the others.
+    uncommitted_s = _oldest_uncommitted_s(seen, logs, before_s=seen.end_s - overdue_s)
     for record_id in comparison.missing:
+        fed = traces.fed[record_id]
         partition = traces.partition_of(record_id)
-        if partition not in committed_partitions and traces.fed[record_id].sent_s + overdue_s < latest_done_s.get(partition, -math.inf):
+        is_overtaken = fed.sent_s + overdue_s < latest_done_s.get(partition, -math.inf)
+        may_be_uncommitted = partition is None and (fed.accepted_s or math.inf) >= uncommitted_s
+        if is_overtaken and partition not in committed_partitions and not may_be_uncommitted:
             suspected.add(record_id)
     suspected -= _waiting_in_own_topics(seen, logs, traces, suspected)
     return [record_id for record_id in comparison.missing if record_id in suspected and not _awaits_marker(logs, traces, record_id)]
@@ -190,6 +195,16 @@ def _committed(logs: Logs, traces: Traces, ids: Sequence[str], *, before_s: floa
         if records and records[0].offset < offsets.get(records[0].send.partition, 0):
             committed.append(record_id)
     return committed
+
+
+def _oldest_uncommitted_s(seen: Observations, logs: Logs, *, before_s: float) -> float:
+    """Returns when the oldest input batch was stored that its group had not committed before a time, or infinity."""
+    offsets = committed_offsets(logs, before_s=before_s)
+    for send in seen.inputs:
+        committed_offset = offsets.get(send.partition, math.inf)
+        if send.offset is not None and logs.is_stored(send) and send.offset + send.header.record_count > committed_offset:
+            return send.at_s
+    return math.inf
 
 
 def _pending_at_rest(logs: Logs, traces: Traces, comparison: Comparison) -> set[str]:

@@ -74,6 +74,17 @@ def test_without_commits_an_input_is_suspected_when_a_much_later_one_has_overtak
     assert suspected_at(run, 30, lines=[[A], [B], [D]], fed={D: 5}).lost_ids == [C]
 
 
+def test_input_whose_encoding_hides_its_id_is_suspected_only_when_the_records_of_its_time_are_committed() -> None:
+    run = Run()
+    run.feed(1, ["binary"] * 3)
+    run.feed(5, ["binary"])
+    write(run, 21, A, B, D)
+    run.commit(22, 2)
+    assert not suspected_at(run, 30, fed={D: 5}).lost_ids
+    run.commit(31, 3)
+    assert suspected_at(run, 35, fed={D: 5}).lost_ids == [C]
+
+
 def test_repeat_is_suspected_only_if_the_guarantee_forbids_it() -> None:
     run = fetched_four()
     write(run, 21, *IDS)

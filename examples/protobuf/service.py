@@ -84,8 +84,6 @@ def main() -> None:
     consumer_config = common | {
         "group.id": "invoicing",
         "auto.offset.reset": "earliest",
-        # Otherwise an idle consumer can lose its coordinator after a failed commit.
-        "retry.backoff.ms": 1000,
     }
     if not MISTAKE:
         # By default, a record counts as processed as soon as the consumer has returned

@@ -51,8 +51,6 @@ def main() -> None:
             "client.id": "charges",
             "group.id": "charges",
             "auto.offset.reset": "earliest",
-            # Otherwise an idle consumer can lose its coordinator after a failed commit.
-            "retry.backoff.ms": 1000,
             "auto.commit.interval.ms": 1000,
             "enable.auto.offset.store": False,
             "reconnect.backoff.max.ms": 1000,

@@ -367,6 +367,14 @@ OFFSET_RESET = Kind(
     advice="The consumer's position was no longer in the log, so it skipped or repeated records. Handle this case in the application.",
     remedy="no-offset-reset",
 )
+RESET_AFTER_ERROR = attrs.evolve(
+    OFFSET_RESET,
+    cause="failed-offset-fetch",
+    summary="after a failed request for the committed offsets",
+    advice="The client did not repeat its request, and continued as if its group had no offset. With auto.offset.reset=earliest, it "
+    "processes all records again, and with latest, it skips some. This is probably a bug of its library, so try the latest version.",
+    remedy="",
+)
 REBALANCES = Kind(
     name="repeated-rebalances",
     severity=Severity.WARNING,

@@ -7,6 +7,7 @@ import pytest
 
 from jepsen_like.application.observations import MemberAction
 from raftkafka.base.errors import ErrorCode
+from raftkafka.protocol.api_keys import ApiKey
 from tests.jepsen_like.application.build import Run
 
 SKIP = {"commit-skips-records": 1}
@@ -159,6 +160,20 @@ def test_offset_reset_is_reported(run: Run) -> None:
     run.fetch(4, 10)
     run.commit(5, 10)
     assert run.found() == {"offset-reset": 1}
+
+
+@pytest.mark.parametrize(
+    ("retried_s", "listed_offset", "fetched_offset", "is_reset"),
+    [(20, 0, 0, True), (20, 10, 10, True), (4.5, 0, 0, False), (20, 10, 3, False), (20, 4, 4, False), (20, 3, 3, False)],
+    ids=["earliest", "latest", "seek-after-retry", "lag-only", "reached-by-reading", "nothing-to-read"],
+)
+def test_reset_after_failed_offset_fetch(run: Run, retried_s: float, listed_offset: int, fetched_offset: int, is_reset: bool) -> None:
+    run.commit(3, 3)
+    run.request(4, ApiKey.OFFSET_FETCH, error=ErrorCode.NOT_COORDINATOR)
+    run.request(retried_s, ApiKey.OFFSET_FETCH)
+    run.lookup(5, listed_offset, group=None)
+    run.fetch(6, fetched_offset)
+    assert ("offset-reset" in run.found()) == is_reset
 
 
 @pytest.mark.parametrize(("is_static", "expected"), [(False, {"repeated-rebalances": 4}), (True, {})])

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import math
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 from itertools import accumulate, pairwise
 
 from jepsen_like.application import kinds
-from jepsen_like.application.activity import has_run_disturbed_groups
+from jepsen_like.application.activity import between, has_run_disturbed_groups
 from jepsen_like.application.checks.consumers.history import GroupHistory
 from jepsen_like.application.findings import Incident, counted, fault_during
-from jepsen_like.application.observations import Commit, Lookup, Observations, grouped
+from jepsen_like.application.observations import Commit, Lookup, Observations, Position, error_name, grouped
 from raftkafka.base.errors import ErrorCode
+from raftkafka.protocol.api_keys import ApiKey
 
 _NOTHING_COMMITTED = -1
 
@@ -64,6 +66,42 @@ def offset_resets(seen: Observations) -> Iterator[Incident]:
                     example=f"At {seen.when(before.at_s)}, offset {before.offset} of {before.partition} was out of range, "
                     f"and the consumer continued at offset {after.offset}.",
                 )
+
+
+def resets_after_errors(seen: Observations) -> Iterator[Incident]:
+    """Finds where a consumer left its committed offset after a failed OffsetFetch request, instead of repeating that request."""
+    offset_fetches = [request for request in seen.requests if request.api_key == ApiKey.OFFSET_FETCH]
+    for client, requests in grouped(offset_fetches, lambda request: request.client).items():
+        next_times_s = [*(request.at_s for request in requests[1:]), math.inf]
+        for request, next_s in zip(requests, next_times_s, strict=True):
+            if not request.error:
+                continue
+            jumps = _jumps_to_listed_offsets(seen, client, request.at_s, next_s)
+            if not jumps:
+                continue
+            commits = [commit for commit in between(seen.commits, -math.inf, request.at_s) if commit.is_accepted]
+            committed = {commit.partition: commit.offset for commit in commits if commit.client == client}
+            for jump in jumps:
+                if committed.get(jump.partition, jump.offset) != jump.offset:
+                    yield Incident(
+                        kind=kinds.RESET_AFTER_ERROR,
+                        client=client,
+                        fault=fault_during(seen.faults, request.at_s, request.at_s),
+                        at_s=request.at_s,
+                        example=f"At {seen.when(request.at_s)}, OffsetFetch got {error_name(request.error)}. The consumer then continued "
+                        f"at offset {jump.offset} of {jump.partition}, although it had committed offset {committed[jump.partition]}.",
+                    )
+
+
+def _jumps_to_listed_offsets(seen: Observations, client: str, begin_s: float, end_s: float) -> list[Position]:
+    """Returns where a client fetched in a period from an offset that it had got from ListOffsets, and had not reached by reading."""
+    lookups = [lookup for lookup in seen.lookups if lookup.client == client and begin_s <= lookup.at_s < end_s]
+    listed = {(lookup.partition, lookup.offset) for lookup in lookups if lookup.group is None}
+    if not listed:
+        return []
+    listed -= {(delivery.partition, delivery.end_offset) for delivery in seen.deliveries if delivery.client == client}
+    positions = [position for position in between(seen.positions, begin_s, end_s) if position.client == client]
+    return list({position.partition: position for position in positions if (position.partition, position.offset) in listed}.values())
 
 
 def _last_resume(history: GroupHistory, until_s: float) -> Lookup:

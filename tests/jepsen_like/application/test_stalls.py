@@ -54,6 +54,29 @@ def test_idle_producer_does_not_stall() -> None:
     assert parts(run) == [(0, 0, 0)]
 
 
+@pytest.mark.parametrize(("next_created_s", "expected"), [(600, (2, 1, 0)), (14, (0, 586, 0))])
+def test_late_acknowledgement_of_the_old_leader_ends_the_wait_of_its_batch(next_created_s: float, expected: tuple[float, ...]) -> None:
+    run = Run()
+    for second, value in enumerate("abc", 7):
+        run.send(second, value)
+    run.seen.sends[-1].responded_s = 13
+    run.elect(12, 2)
+    run.send(600, "d", created_s=[next_created_s])
+    assert parts(run) == [expected]
+
+
+@pytest.mark.parametrize(("other_group", "expected"), [("g", (2, 8, 0)), ("audit", (2, 588, 0))])
+def test_stall_of_a_consumer_ends_when_another_member_has_taken_over(other_group: str, expected: tuple[float, ...]) -> None:
+    run = Run()
+    run.join(1)
+    run.seen.member_events.append(attrs.evolve(run.seen.member_events[0], client="other", group=other_group))
+    run.fetch(9.8, 0, 1)
+    run.elect(12, 2)
+    run.fetch(20, 1, 2, client="other")
+    run.fetch(600, 2, 3)
+    assert parts(run) == [expected]
+
+
 def test_old_event_times_are_not_taken_for_waiting() -> None:
     run = Run()
     run.send(9, "a", created_s=[1])

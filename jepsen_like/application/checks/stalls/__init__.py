@@ -1,8 +1,8 @@
 """Measures how long each client stalled after each leader change.
 
 A stall begins when the old leader stopped serving. It begins later if the client had nothing to send until then, or if the run had paused
-or killed its instance. It ends with the client's first successful request to a new leader, or to any replica that gives a consumer
-records.
+or killed its instance. It ends with the client's first successful request to a new leader, or to any replica that gives records to a
+consumer or to another member of its group.
 
 Read in this order:
 - `stall`: a stall, and how its time is split into parts.

@@ -15,11 +15,15 @@ from jepsen_like.application.observations import Delivery, MemberAction, Observa
 def consumer_stalls(seen: Observations, meter: StallMeter) -> Iterator[Stall]:
     """Yields the stall of each consumer in each partition that it was reading when the leader changed."""
     departures = _Departures(seen)
-    deliveries = grouped(seen.deliveries, lambda delivery: (delivery.client, delivery.partition))
+    deliveries = grouped(seen.deliveries, lambda delivery: delivery.partition)
+    memberships = {(event.client, event.group) for event in seen.member_events}
     for (client, partition), positions in grouped(seen.positions, lambda position: (position.client, position.partition)).items():
         leaders = meter.leaders_of(partition)
         fetches = Periods(positions, lambda position: (position.at_s, max(position.until_s, position.answered_s)))
         attempts = grouped(positions, lambda position: position.connection.broker)
+        # A rebalance may move the partition to another member, and back much later.
+        members = {client} | {other for other, group in memberships if (client, group) in memberships}
+        deliveries_to_group = [delivery for delivery in deliveries[partition] if delivery.client in members]
         for change in leaders.changes:
             if not _was_reading(fetches, change):
                 continue
@@ -27,7 +31,7 @@ def consumer_stalls(seen: Observations, meter: StallMeter) -> Iterator[Stall]:
                 client=client,
                 change=change,
                 begin_s=change.old.until_s,
-                served_s=_served_s(change, leaders, fetches, deliveries[client, partition]),
+                served_s=_served_s(change, leaders, fetches, deliveries_to_group),
                 attempts=attempts,
             )
             if departures.explains(wait, own_last_fetch_s=positions[-1].at_s):

@@ -29,20 +29,26 @@ def _waits(changes: Sequence[LeaderChange], sends: Sequence[Send]) -> Iterator[W
         if sends[0].at_s > change.new.at_s or index == len(successes):
             continue
         success = successes[index]
-        wanted_s = min(_wanted_s(_first_attempt(change, sends), usual_delay_s), _wanted_s(success, usual_delay_s))
+        first = _first_attempt_index(change, sends)
+        # The old leader may still acknowledge a batch. The producer may then have nothing for this partition for a long time.
+        while sends[first] is not success and (acknowledged_s := _succeeded_s(sends[first])) is not None:
+            begin_s = max(change.old.until_s, _wanted_s(sends[first], usual_delay_s))
+            yield Wait(client=success.client, change=change, begin_s=begin_s, served_s=acknowledged_s, attempts=attempts)
+            first += 1
+        wanted_s = min(_wanted_s(sends[first], usual_delay_s), _wanted_s(success, usual_delay_s))
         begin_s = max(change.old.until_s, wanted_s)
         yield Wait(client=success.client, change=change, begin_s=begin_s, served_s=_succeeded_s(success), attempts=attempts)
 
 
-def _first_attempt(change: LeaderChange, sends: Sequence[Send]) -> Send:
-    """Returns the attempt that follows the last one which the old leader completed. There must be an attempt after the change."""
+def _first_attempt_index(change: LeaderChange, sends: Sequence[Send]) -> int:
+    """Returns the index after the last attempt that the old leader completed. There must be an attempt after the change."""
     index = bisect_right(sends, change.new.at_s, key=lambda send: send.at_s)
     while index > 0 and sends[index - 1].at_s >= change.old.at_s:
         succeeded_s = _succeeded_s(sends[index - 1])
         if succeeded_s is not None and succeeded_s <= change.new.at_s:
             break
         index -= 1
-    return sends[index]
+    return index
 
 
 def _succeeded_s(send: Send) -> float | None:

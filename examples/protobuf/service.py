@@ -6,7 +6,6 @@ Both are Protobuf messages, and the headers of a record give its type and its te
 import logging
 import os
 import signal
-import sys
 import threading
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer
@@ -44,7 +43,7 @@ def invoice_for(record: Message) -> Invoice | None:
 
 def exit_unless_delivered(error: KafkaError | None, _record: Message) -> None:
     if error is not None:
-        sys.exit(f"An invoice was not delivered: {error}")
+        raise KafkaException(error)
 
 
 def poll_records(consumer: Consumer) -> list[Message]:
@@ -84,6 +83,8 @@ def main() -> None:
     consumer_config = common | {
         "group.id": "invoicing",
         "auto.offset.reset": "earliest",
+        # A consumer whose first Metadata requests fail waits for this refresh.
+        "topic.metadata.refresh.interval.ms": 10000,
     }
     if not MISTAKE:
         # By default, a record counts as processed as soon as the consumer has returned

@@ -51,6 +51,8 @@ def main() -> None:
             "client.id": "charges",
             "group.id": "charges",
             "auto.offset.reset": "earliest",
+            # A consumer whose first Metadata requests fail waits for this refresh.
+            "topic.metadata.refresh.interval.ms": 10000,
             "auto.commit.interval.ms": 1000,
             "enable.auto.offset.store": False,
             "reconnect.backoff.max.ms": 1000,

@@ -63,8 +63,8 @@ LIMIT_S = thresholds.RECOVERY_LIMIT_S
 """The longest wait for the service."""
 HOLD_S = 15.0
 """The shortest duration of a fault. Apache Kafka needs 9 s to notice a silent broker."""
-HELD_UNTIL_RECOVERY = ("kill", "kill-undetected", "stop", "pause")
-"""These faults last until the service works without the broker. After any other fault, the wait begins when the fault has ended."""
+HELD_UNTIL_RECOVERY = ("kill", "kill-undetected", "stop", "pause", "change-port")
+"""These faults last until the service works in spite of them. After any other fault, the wait begins when the fault has ended."""
 
 
 class Symptom(Exception):

@@ -108,7 +108,8 @@ APIS: Mapping[int, Api] = {
     ApiKey.FIND_COORDINATOR: Api((Situation.ELECTION, Situation.START), (Error(ErrorCode.COORDINATOR_NOT_AVAILABLE),)),
     ApiKey.JOIN_GROUP: Api(_JOINING, (_LOADING, *_MOVED)),
     # A failed write of the assignment begins another rebalance (GroupMetadataManager).
-    ApiKey.SYNC_GROUP: Api(_JOINING, (*_GROUP_WRITE, Error(ErrorCode.REBALANCE_IN_PROGRESS))),
+    # The coordinator has just accepted the member's JoinGroup. To be loading, it would have to move away and back between the two requests.
+    ApiKey.SYNC_GROUP: Api(_JOINING, (*_UNACKNOWLEDGED, *_MOVED, Error(ErrorCode.REBALANCE_IN_PROGRESS))),
     # A coordinator that is loading accepts every classic heartbeat.
     ApiKey.HEARTBEAT: Api(_ALWAYS, _MOVED),
     ApiKey.CONSUMER_GROUP_HEARTBEAT: Api(_ALWAYS, _GROUP_WRITE),

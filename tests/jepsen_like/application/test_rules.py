@@ -119,6 +119,8 @@ def test_client_gets_only_the_errors_that_apache_kafka_could_send_to_it() -> Non
     assert {"REQUEST_TIMED_OUT-after-effect", "KAFKA_STORAGE_ERROR"} < errors_of(run, "Produce")
     assert "NOT_COORDINATOR" in errors_of(run, "InitProducerId")
     assert "UNKNOWN_LEADER_EPOCH" not in errors_of(run, "Fetch")
+    run.seen.other_api_keys |= {ApiKey.JOIN_GROUP, ApiKey.SYNC_GROUP}
+    assert errors_of(run, "JoinGroup") - errors_of(run, "SyncGroup") == {"COORDINATOR_LOAD_IN_PROGRESS"}
     run.send(7, "d", acks=1, sequence=0)
     run.seen.versions["app"] = {ApiKey.PRODUCE: {3, 9}}
     run.seen.api_keys_with_epochs.add(ApiKey.FETCH)

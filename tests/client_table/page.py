@@ -73,10 +73,15 @@ def _result(reports: Sequence[Report]) -> str:
 def _recovery(reports: Sequence[Report], kind: str) -> str:
     stalled = [report for report in reports if any(fault["kind"] == kind for fault in report.blamed_faults(_NO_RECOVERY))]
     if stalled:
-        return "no recovery" if any(_NO_RECOVERY in report.confirmed_errors for report in stalled) else NOT_CONFIRMED
+        return "no recovery" if any(_is_stall_confirmed(report, kind) for report in stalled) else NOT_CONFIRMED
     faults = [fault for report in reports for fault in report.content["faults"] if fault["kind"] == kind]
     times_s = [fault["recovery_s"] for fault in faults if fault["recovery_s"] is not None]
     return f"{max(times_s):.1f} s" if times_s else "-"
+
+
+def _is_stall_confirmed(report: Report, kind: str) -> bool:
+    tried_kinds = [text.split()[0] for text in report.confirmation.faults] if report.confirmation else []
+    return _NO_RECOVERY in report.confirmed_errors and kind in tried_kinds
 
 
 @click.command(help="Write the table of docs/chaos/clients.md from the reports in these folders. Default: reports/client_table.")

@@ -115,6 +115,12 @@ def test_table_states_a_failure_only_after_the_same_symptom_on_apache_kafka(tmp_
     assert column(tmp_path, "sarama") == ["1", *expected]
 
 
+def test_stall_on_apache_kafka_confirms_only_its_own_kind_of_fault(tmp_path: Path) -> None:
+    write_report(tmp_path, [fault("incomplete-metadata", None)], is_stalled=True)
+    Confirmation(system="Apache Kafka", faults=["pause n1"], symptom="stalled", details=[]).write(tmp_path)
+    assert column(tmp_path, "sarama")[-1] == "not confirmed"
+
+
 def test_each_further_mode_has_a_table_of_its_own(tmp_path: Path) -> None:
     write_report(tmp_path, [fault("kill", 1.0)], client=Client.parse("sarama:pipelined"))
     plain, pipelined = table(find_reports([tmp_path])).split("\n\n")

@@ -8,6 +8,7 @@ from raftkafka.base.disk import Persist
 from raftkafka.broker.effects import Flush
 from raftkafka.broker.network.connection import Connection
 from raftkafka.protocol.framing import encode_request, read_message, read_response_header
+from raftkafka.protocol.messages.delete_records import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from raftkafka.protocol.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
 from raftkafka.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
@@ -19,7 +20,7 @@ from raftkafka.storage.record_batch import build_batch
 from tests.broker.one_node import OneNode
 from tests.broker.records import record
 
-PRODUCE, FETCH, METADATA, JOIN_GROUP, DESCRIBE_GROUPS = 0, 1, 3, 11, 15
+PRODUCE, FETCH, METADATA, JOIN_GROUP, DESCRIBE_GROUPS, DELETE_RECORDS = 0, 1, 3, 11, 15, 21
 
 
 def read(frame: bytes, api_key: int, version: int) -> Any:
@@ -99,3 +100,16 @@ def test_each_waiting_request_starts_after_the_previous_response_was_sent() -> N
         if Flush(connection) in node.node.process_pending(now_ms):
             unanswered_counts.append(len(connection.slots))
     assert unanswered_counts == [2, 1, 0]
+
+
+def test_produce_does_not_overtake_a_deletion_that_waits_behind_a_long_fetch() -> None:
+    node = OneNode()
+    node.create_topic("orders")
+    connection = connection_with_long_fetch(node)
+    deletion = DeleteRecordsTopic(name="orders", partitions=[DeleteRecordsPartition(partition_index=0, offset=-1)])
+    node.send(connection, encode_request(DELETE_RECORDS, 1, 1, "test", DeleteRecordsRequest(topics=[deletion], timeout_ms=1_000))[4:])
+    data = TopicProduceData(name="orders", partition_data=[PartitionProduceData(index=0, records=build_batch([record(b"new")]))])
+    node.send(connection, encode_request(PRODUCE, 9, 2, "test", ProduceRequest(acks=-1, timeout_ms=1_000, topic_data=[data]))[4:])
+    node.run(600)
+    _, deleted, _ = node.frames(connection)
+    assert read(deleted, DELETE_RECORDS, 1).topics[0].partitions[0].low_watermark == 0

@@ -3,7 +3,8 @@
 A client therefore reads its own writes, and a Metadata request behind a long Fetch gets the state from after that wait. Produce and Fetch
 requests do not wait, which increases their throughput. Neither do the requests of another broker, whose responses need no order.
 
-Responses that arrive together can also stall a client: an idle librdkafka consumer then keeps losing its coordinator.
+The responses then go out one by one. If they arrived together, an idle librdkafka consumer would keep losing its coordinator after a failed
+commit. A response that fault injection holds back counts as sent, so that injected delays do not add up.
 
 Invariant: a waiting request reserves its response slot when it arrives.
 """
@@ -14,6 +15,10 @@ from collections.abc import Callable
 
 from raftkafka.base.never import NEVER_MS
 from raftkafka.broker.network.connection import Connection, ResponseSlot
+from raftkafka.protocol.api_keys import ApiKey
+
+_SLOW_READS = (ApiKey.FETCH, ApiKey.METADATA)
+"""The broker delays these responses on purpose, and no later request depends on them."""
 
 Begin = Callable[[int, int], None]
 """Starts processing a request. The arguments are the monotonic time and the wall-clock time in ms."""
@@ -24,7 +29,7 @@ class RequestOrder:
 
     def __init__(self) -> None:
         self._waiting: dict[ResponseSlot, Begin] = {}
-        self._ready: list[Begin] = []
+        self._ready: list[ResponseSlot] = []
         self._due_ms = NEVER_MS
 
     def wait(self, slot: ResponseSlot, begin: Begin) -> None:
@@ -39,7 +44,7 @@ class RequestOrder:
     @property
     def waiting_count(self) -> int:
         """The number of waiting requests."""
-        return len(self._waiting) + len(self._ready)
+        return len(self._waiting)
 
     def schedule_next(self, connection: Connection, now_ms: int) -> bool:
         """Schedules the next request of a connection whose responses the runtime is about to send. Returns whether there is one."""
@@ -48,7 +53,7 @@ class RequestOrder:
         slot = _first_unanswered(connection)
         if slot is None or slot not in self._waiting:
             return False
-        self._ready.append(self._waiting.pop(slot))
+        self._ready.append(slot)
         self._due_ms = min(self._due_ms, now_ms)
         return True
 
@@ -60,8 +65,24 @@ class RequestOrder:
         ready = self._ready
         self._ready = []
         self._due_ms = NEVER_MS
-        for begin in ready:
-            begin(now_ms, wall_ms)
+        for slot in ready:
+            if (begin := self._waiting.pop(slot, None)) is not None:
+                begin(now_ms, wall_ms)
+
+    def start_before_produce(self, connection: Connection, now_ms: int, wall_ms: int) -> bool:
+        """Starts the requests that wait only for slow reads, so that a Produce request does not overtake them. Returns whether it did."""
+        if not self._waiting:
+            return False
+        has_started = False
+        for slot in list(connection.slots):
+            if slot.is_gate or slot.api_key in _SLOW_READS:
+                continue
+            if (begin := self._waiting.pop(slot, None)) is not None:
+                begin(now_ms, wall_ms)
+                has_started = True
+            if slot.buffers is None:
+                break
+        return has_started
 
 
 def must_wait(connection: Connection) -> bool:

@@ -82,7 +82,7 @@ class Router:
         self._schedule_flush = schedule_flush
 
     def handle(self, connection: Connection, frame: memoryview, now_ms: int, wall_ms: int) -> bool:
-        """Handles one request. Returns whether it was a Produce or Fetch request, which involves only the replicas.
+        """Handles one request. Returns whether that involved only the replicas, as a Produce or Fetch request does.
 
         Raises `DecodeError` or `PeerError` if the connection must be closed.
         """
@@ -97,12 +97,13 @@ class Router:
             context = RequestContext(  # Positional, because keywords double the cost of a named tuple.
                 key, version, correlation_id, client_id, connection.client_host, connection.listener, now_ms, wall_ms, connection
             )
+            has_started_others = key == PRODUCE_KEY and self.order.start_before_produce(connection, now_ms, wall_ms)
             handle = FRAME_HANDLERS.get(key) or self._handle_generic
             if self._services.quotas.limits_requests:
                 self._handle_timed(handle, context, frame, offset)
             else:
                 handle(self._services, context, frame, offset, self._schedule_flush)
-            return key in FRAME_HANDLERS
+            return key in FRAME_HANDLERS and not has_started_others
         except (DecodeError, PeerError):
             raise
         except Exception as error:

@@ -192,6 +192,8 @@ class Diagnosis:
         """
         if history.commit is None or not history.commit.is_transactional or not all(send.header.is_transactional for send in sends):
             return False
+        if any(delivery.at_s > history.commit.at_s for delivery in history.deliveries):
+            return False  # The consumer has gone back behind a committed transaction.
         writers = self._writers(sends)
         readers = [self._seen.process_of(delivery.client, delivery.at_s) for delivery in history.deliveries]
         return len(writers) == 1 and readers.count(writers.pop()) > 1

@@ -77,6 +77,16 @@ def test_repeat_within_transactions_is_blamed_on_what_survived_an_abort(run: Run
     assert causes(verdict(run, ONCE)) == {"input-repeated kept-after-abort": 1}
 
 
+def test_repeat_of_a_committed_transaction_is_not_blamed_on_an_abort(run: Run) -> None:
+    write(run, 21, A, B, C, D, sequence=0, is_transactional=True)
+    run.commit(21.1, 4, is_transactional=True)
+    run.end_transaction(21.2, commits=True)
+    run.fetch(22, 3, 4)
+    write(run, 23, D, sequence=4, is_transactional=True)
+    run.end_transaction(23.2, commits=True)
+    assert causes(verdict(run, ONCE)) == {"input-repeated reprocessed": 1}
+
+
 def test_timeline_shows_the_kill_at_the_end_of_a_long_outage(run: Run) -> None:
     write(run, 21, A, B, D)
     write(run, 21.5, C, stored=False, responds=False)

@@ -372,7 +372,7 @@ RESET_AFTER_ERROR = attrs.evolve(
     cause="failed-offset-fetch",
     summary="after a failed request for the committed offsets",
     advice="The client did not repeat its request, and continued as if its group had no offset. With auto.offset.reset=earliest, it "
-    "processes all records again, and with latest, it skips some. This is probably a bug of its library, so try the latest version.",
+    "processes all records again, and with latest, it skips some. This is probably a bug of its library. aiokafka 0.15 has it.",
     remedy="",
 )
 REBALANCES = Kind(

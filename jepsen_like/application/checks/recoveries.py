@@ -10,7 +10,7 @@ import attrs
 from jepsen_like.application import kinds
 from jepsen_like.application.activity import between
 from jepsen_like.application.findings import Incident, fault_during
-from jepsen_like.application.observations import FaultSpan, Observations, Request, error_name, grouped
+from jepsen_like.application.observations import FaultSpan, Observations, error_name, grouped
 from jepsen_like.application.thresholds import SLOW_NOTICE_S, STUCK_S
 from raftkafka.base.errors import RETRIABLE
 from raftkafka.cluster.faults.targets import nodes_text
@@ -69,11 +69,8 @@ def check_recoveries(seen: Observations, recoveries: Sequence[Recovery]) -> Iter
             state = "the cluster was healthy again"
         example = f"At {seen.when(recovery.since_s)}, {state}. From then on, the application {outcome}."
         ended_s = recovery.since_s + recovery.took_s
-        if not recovery.has_resumed and (request := _abandoned_request(seen, recovery.fault_s, ended_s)) is not None:
-            example += (
-                f" At {seen.when(request.at_s)}, the {APIS[request.api_key].name} request of {request.client} got the retriable error "
-                f"{error_name(request.error)}, and the client sent no further one in that wait."
-            )
+        if not recovery.has_resumed:
+            example += _abandoned_requests_text(seen, recovery.fault_s, ended_s)
         if recovery.after_return_s is not None:
             end = f"{nodes_text(recovery.absent_nodes)} had returned" if recovery.absent_nodes else "the fault had ended"
             if recovery.is_in_pause:
@@ -89,11 +86,15 @@ def check_recoveries(seen: Observations, recoveries: Sequence[Recovery]) -> Iter
         yield Incident(kind=kind, client=None, fault=_fault_of(seen, recovery), at_s=ended_s, example=example)
 
 
-def _abandoned_request(seen: Observations, begin_s: float, end_s: float) -> Request | None:
-    """Returns the last request of a period that got a retriable error, and whose client then stopped sending requests of its API."""
+def _abandoned_requests_text(seen: Observations, begin_s: float, end_s: float) -> str:
+    """Returns a sentence for each API whose last request of a client in a period got a retriable error long before the end."""
     latest = {(request.client, request.api_key): request for request in between(seen.requests, begin_s, end_s)}
-    abandoned = [request for request in latest.values() if request.error in RETRIABLE and request.at_s < end_s - STUCK_S]
-    return max(abandoned, key=lambda request: request.at_s, default=None)
+    abandoned = {each.api_key: each for each in latest.values() if each.error in RETRIABLE and each.at_s < end_s - STUCK_S}
+    return "".join(
+        f" At {seen.when(request.at_s)}, the {APIS[request.api_key].name} request of {request.client} got the retriable error "
+        f"{error_name(request.error)}, and the client did not retry it."
+        for request in abandoned.values()
+    )
 
 
 def _fault_of(seen: Observations, recovery: Recovery) -> FaultSpan | None:

@@ -176,6 +176,15 @@ def test_reset_after_failed_offset_fetch(run: Run, retried_s: float, listed_offs
     assert ("offset-reset" in run.found()) == is_reset
 
 
+def test_later_seek_is_not_blamed_on_a_failed_offset_fetch(run: Run) -> None:
+    run.commit(3, 4)
+    run.request(4, ApiKey.OFFSET_FETCH, error=ErrorCode.NOT_COORDINATOR)
+    run.fetch(5, 4)
+    run.lookup(20, 0, group=None)
+    run.fetch(21, 0)
+    assert "offset-reset" not in run.found()
+
+
 @pytest.mark.parametrize(("is_static", "expected"), [(False, {"repeated-rebalances": 4}), (True, {})])
 def test_member_that_keeps_rejoining_causes_repeated_rebalances(is_static: bool, expected: dict[str, int]) -> None:
     run = Run()

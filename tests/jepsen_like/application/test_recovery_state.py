@@ -220,6 +220,7 @@ def test_stall_names_a_failed_request_that_was_not_retried(failed_s: float, retr
     run = silent()
     stall = state_after(PAST_THE_LIMIT_S, run)
     run.request(failed_s, ApiKey.OFFSET_FETCH, error=ErrorCode.NOT_COORDINATOR)
+    run.request(failed_s + 0.5, ApiKey.LEAVE_GROUP, error=ErrorCode.NOT_COORDINATOR)
     run.request(retried_s, ApiKey.OFFSET_FETCH)
     [incident] = check_recoveries(run.seen, [stall])
     assert ("the OffsetFetch request of app got the retriable error NOT_COORDINATOR" in incident.example) == is_named

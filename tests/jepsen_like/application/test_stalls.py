@@ -65,16 +65,22 @@ def test_late_acknowledgement_of_the_old_leader_ends_the_wait_of_its_batch(next_
     assert parts(run) == [expected]
 
 
-@pytest.mark.parametrize(("other_group", "expected"), [("g", (2, 8, 0)), ("audit", (2, 588, 0))])
-def test_stall_of_a_consumer_ends_when_another_member_has_taken_over(other_group: str, expected: tuple[float, ...]) -> None:
+@pytest.mark.parametrize(
+    ("other_group", "was_reading", "longest"), [("g", False, (2, 8, 0)), ("audit", False, (2, 588, 0)), ("g", True, (2, 588, 0))]
+)
+def test_stall_of_a_consumer_ends_when_another_member_has_taken_over(
+    other_group: str, was_reading: bool, longest: tuple[float, ...]
+) -> None:
     run = Run()
     run.join(1)
     run.seen.member_events.append(attrs.evolve(run.seen.member_events[0], client="other", group=other_group))
     run.fetch(9.8, 0, 1)
+    if was_reading:
+        run.fetch(9.9, 0, 1, client="other")
     run.elect(12, 2)
     run.fetch(20, 1, 2, client="other")
     run.fetch(600, 2, 3)
-    assert parts(run) == [expected]
+    assert max(parts(run)) == longest
 
 
 def test_old_event_times_are_not_taken_for_waiting() -> None:

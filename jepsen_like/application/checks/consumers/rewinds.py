@@ -80,7 +80,9 @@ def resets_after_errors(seen: Observations) -> Iterator[Incident]:
             if not jumps:
                 continue
             commits = [commit for commit in between(seen.commits, -math.inf, request.at_s) if commit.is_accepted]
-            committed = {commit.partition: commit.offset for commit in commits if commit.client == client}
+            groups = {lookup.group for lookup in seen.lookups if lookup.client == client}
+            groups |= {event.group for event in seen.member_events if event.client == client}
+            committed = {commit.partition: commit.offset for commit in commits if commit.group in groups}
             for jump in jumps:
                 if committed.get(jump.partition, jump.offset) != jump.offset:
                     yield Incident(
@@ -89,19 +91,20 @@ def resets_after_errors(seen: Observations) -> Iterator[Incident]:
                         fault=fault_during(seen.faults, request.at_s, request.at_s),
                         at_s=request.at_s,
                         example=f"At {seen.when(request.at_s)}, OffsetFetch got {error_name(request.error)}. The consumer then continued "
-                        f"at offset {jump.offset} of {jump.partition}, although it had committed offset {committed[jump.partition]}.",
+                        f"at offset {jump.offset} of {jump.partition}, although the committed offset was {committed[jump.partition]}.",
                     )
 
 
 def _jumps_to_listed_offsets(seen: Observations, client: str, begin_s: float, end_s: float) -> list[Position]:
-    """Returns where a client fetched in a period from an offset that it had got from ListOffsets, and had not reached by reading."""
+    """Returns the first positions of a period that a client had got from ListOffsets, and had not reached by reading."""
     lookups = [lookup for lookup in seen.lookups if lookup.client == client and begin_s <= lookup.at_s < end_s]
     listed = {(lookup.partition, lookup.offset) for lookup in lookups if lookup.group is None}
     if not listed:
         return []
     listed -= {(delivery.partition, delivery.end_offset) for delivery in seen.deliveries if delivery.client == client}
     positions = [position for position in between(seen.positions, begin_s, end_s) if position.client == client]
-    return list({position.partition: position for position in positions if (position.partition, position.offset) in listed}.values())
+    first_positions = [own[0] for own in grouped(positions, lambda position: position.partition).values()]
+    return [position for position in first_positions if (position.partition, position.offset) in listed]
 
 
 def _last_resume(history: GroupHistory, until_s: float) -> Lookup:

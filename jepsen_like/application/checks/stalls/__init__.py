@@ -2,7 +2,7 @@
 
 A stall begins when the old leader stopped serving. It begins later if the client had nothing to send until then, or if the run had paused
 or killed its instance. It ends with the client's first successful request to a new leader, or to any replica that gives records to a
-consumer or to another member of its group.
+consumer or to the member that has taken over its partition.
 
 Read in this order:
 - `stall`: a stall, and how its time is split into parts.

@@ -15,23 +15,28 @@ from jepsen_like.application.observations import Delivery, MemberAction, Observa
 def consumer_stalls(seen: Observations, meter: StallMeter) -> Iterator[Stall]:
     """Yields the stall of each consumer in each partition that it was reading when the leader changed."""
     departures = _Departures(seen)
-    deliveries = grouped(seen.deliveries, lambda delivery: delivery.partition)
+    deliveries = grouped(seen.deliveries, lambda delivery: (delivery.client, delivery.partition))
     memberships = {(event.client, event.group) for event in seen.member_events}
-    for (client, partition), positions in grouped(seen.positions, lambda position: (position.client, position.partition)).items():
+    all_positions = grouped(seen.positions, lambda position: (position.client, position.partition))
+    all_fetches = {reader: Periods(positions, _period_of) for reader, positions in all_positions.items()}
+    for (client, partition), positions in all_positions.items():
         leaders = meter.leaders_of(partition)
-        fetches = Periods(positions, lambda position: (position.at_s, max(position.until_s, position.answered_s)))
+        fetches = all_fetches[client, partition]
         attempts = grouped(positions, lambda position: position.connection.broker)
-        # A rebalance may move the partition to another member, and back much later.
-        members = {client} | {other for other, group in memberships if (client, group) in memberships}
-        deliveries_to_group = [delivery for delivery in deliveries[partition] if delivery.client in members]
+        members = {(other, partition) for other, group in memberships if (client, group) in memberships} & all_fetches.keys()
         for change in leaders.changes:
             if not _was_reading(fetches, change):
                 continue
+            served_s = _served_s(change, leaders, fetches, deliveries[client, partition])
+            # A rebalance may move the partition to another member, and back much later.
+            for member in members:
+                if served_s is not None and not _was_reading(all_fetches[member], change):
+                    served_s = min(served_s, _served_s(change, leaders, all_fetches[member], deliveries[member]) or math.inf)
             wait = Wait(
                 client=client,
                 change=change,
                 begin_s=change.old.until_s,
-                served_s=_served_s(change, leaders, fetches, deliveries_to_group),
+                served_s=served_s,
                 attempts=attempts,
             )
             if departures.explains(wait, own_last_fetch_s=positions[-1].at_s):
@@ -39,6 +44,10 @@ def consumer_stalls(seen: Observations, meter: StallMeter) -> Iterator[Stall]:
             stall = meter.stall_of(wait)
             if stall is not None:
                 yield stall
+
+
+def _period_of(position: Position) -> tuple[float, float]:
+    return position.at_s, max(position.until_s, position.answered_s)
 
 
 def _was_reading(fetches: Periods[Position], change: LeaderChange) -> bool:

@@ -18,7 +18,7 @@ from raftkafka.broker.network.connection import Connection, ResponseSlot
 from raftkafka.protocol.api_keys import ApiKey
 
 _SLOW_READS = (ApiKey.FETCH, ApiKey.METADATA)
-"""The broker delays these responses on purpose, and no later request depends on them."""
+"""These requests can wait for records or for an election, and change nothing that a later request needs."""
 
 Begin = Callable[[int, int], None]
 """Starts processing a request. The arguments are the monotonic time and the wall-clock time in ms."""

@@ -83,6 +83,16 @@ def test_stall_of_a_consumer_ends_when_another_member_has_taken_over(
     assert max(parts(run)) == longest
 
 
+def test_copy_that_a_paused_broker_rejects_after_the_successful_retry_begins_no_wait() -> None:
+    run = Run()
+    for second, value in enumerate("abc", 7):
+        run.send(second, value)
+    run.send(9.5, "c", created_s=[9], error=ErrorCode.NOT_LEADER_OR_FOLLOWER, stored=False)
+    run.elect(12, 2)
+    run.send(600, "d")
+    assert parts(run) == [(0, 0, 0)]
+
+
 def test_old_event_times_are_not_taken_for_waiting() -> None:
     run = Run()
     run.send(9, "a", created_s=[1])

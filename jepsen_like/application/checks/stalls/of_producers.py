@@ -14,9 +14,23 @@ from jepsen_like.application.observations import Observations, Send, grouped
 def producer_stalls(seen: Observations, meter: StallMeter) -> Iterator[Stall]:
     """Yields the stall of each producer in each partition after each of its leader changes."""
     for (_, partition), sends in grouped(seen.sends, lambda send: (send.client, send.partition)).items():
-        for wait in _waits(meter.leaders_of(partition).changes, sends):
+        for wait in _waits(meter.leaders_of(partition).changes, _without_late_copies(sends)):
             if (stall := meter.stall_of(wait)) is not None:
                 yield stall
+
+
+def _without_late_copies(sends: Sequence[Send]) -> list[Send]:
+    """Leaves out the failed attempts of batches that had already succeeded. A paused broker reads its requests only when it resumes."""
+    delivered = set()
+    remaining = []
+    for send in sends:
+        batch = (send.header.base_timestamp, send.header.crc)
+        if _succeeded_s(send) is not None:
+            delivered.add(batch)
+        elif batch in delivered:
+            continue
+        remaining.append(send)
+    return remaining
 
 
 def _waits(changes: Sequence[LeaderChange], sends: Sequence[Send]) -> Iterator[Wait]:

@@ -97,7 +97,7 @@ def resets_after_errors(seen: Observations) -> Iterator[Incident]:
 
 def _jumps_to_listed_offsets(seen: Observations, client: str, begin_s: float, end_s: float) -> list[Position]:
     """Returns the first positions of a period that a client had got from ListOffsets, and had not reached by reading."""
-    lookups = [lookup for lookup in seen.lookups if lookup.client == client and begin_s <= lookup.at_s < end_s]
+    lookups = [lookup for lookup in between(seen.lookups, begin_s, end_s) if lookup.client == client]
     listed = {(lookup.partition, lookup.offset) for lookup in lookups if lookup.group is None}
     if not listed:
         return []

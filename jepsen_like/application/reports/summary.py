@@ -113,7 +113,7 @@ def _head(screen: Screen) -> list[str]:
     lines: list[str] = []
     for line in screen.verdict_lines:
         text = printable(line)
-        lines.append(text if len(text) <= _MAX_VERDICT_LENGTH else f"{text[:_MAX_VERDICT_LENGTH]} ...")
+        lines.append(_without_middle(text, _MAX_VERDICT_LENGTH))
         if _rows_of(lines) > _MAX_VERDICT_ROWS:
             return [*lines[:-1], _MORE]
     return lines
@@ -149,7 +149,15 @@ def _wrapped(line: str) -> list[str]:
 
 
 def _shortened(lines: Sequence[tuple[str, str]]) -> list[tuple[str, str]]:
-    return [(label, text if len(text) <= _MAX_TEXT_LENGTH else f"{text[:_MAX_TEXT_LENGTH]} ...") for label, text in lines]
+    return [(label, _without_middle(text, _MAX_TEXT_LENGTH)) for label, text in lines]
+
+
+def _without_middle(text: str, length: int) -> str:
+    """Shortens a text to about this length. It keeps the end, which may name a trial or say what to do."""
+    if len(text) <= length:
+        return text
+    end_length = length // 4
+    return f"{text[: length - end_length]} ... {text[-end_length:]}"
 
 
 def _limited(lines: list[str], count: int) -> list[str]:

@@ -37,6 +37,15 @@ def test_summary_of_a_huge_report_fits_one_screen_and_keeps_the_advice_and_the_c
     assert all(any(part in line for line in lines) for part in ("Began after", "99.000 s", "Advice", "acks=all", PLAN.command))
 
 
+def test_summary_names_the_trial_of_a_node_with_many_roles() -> None:
+    report = losing()
+    error = report.verdict.findings[0]
+    fault, count = error.faults[0]
+    fault = attrs.evolve(fault, text="leader of a partition, " * 50, trial="leadership/pause-broker/input-leader/idle")
+    verdict = attrs.evolve(report.verdict, findings=[attrs.evolve(error, faults=[(fault, count)])])
+    assert fault.trial in summary_text(attrs.evolve(report, verdict=verdict), Path("run"))
+
+
 def test_summary_of_a_passed_run_says_what_was_not_tested() -> None:
     verdict = working().verdict()
     lines = summary_text(report_of(attrs.evolve(verdict, untested=["A thing."] * 99)), Path("run")).splitlines()

@@ -84,7 +84,7 @@ def commit_offsets():
 
 def exit_on_error(error, _invoice):
     if error is not None:
-        sys.exit(f"An invoice was not delivered: {error}")
+        raise KafkaException(error)
 
 
 if __name__ == "__main__":

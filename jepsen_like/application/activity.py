@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import math
 from bisect import bisect_left, bisect_right
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import takewhile
 from typing import Protocol, TypeVar
 
 from jepsen_like.application.measurements import Measurements
-from jepsen_like.application.observations import Delivery, Observations, Partition, Process
+from jepsen_like.application.observations import Delivery, Observations, Partition, Process, Send
 from jepsen_like.application.thresholds import IDLE_S, RETURN_TO_WORK_S, SECOND_ROUND_S, STABLE_GROUP_S, STEADY_PRODUCER_S
 from raftkafka.faults.kinds import KINDS
 from raftkafka.protocol.api_keys import ApiKey
@@ -16,6 +18,8 @@ from raftkafka.protocol.api_keys import ApiKey
 DATA_KEYS = frozenset({ApiKey.PRODUCE, ApiKey.FETCH, ApiKey.SHARE_FETCH})
 HEARTBEAT_KEYS = frozenset({ApiKey.HEARTBEAT, ApiKey.CONSUMER_GROUP_HEARTBEAT, ApiKey.SHARE_GROUP_HEARTBEAT})
 _MEMBER_KEYS = HEARTBEAT_KEYS | {ApiKey.JOIN_GROUP, ApiKey.SYNC_GROUP, ApiKey.FIND_COORDINATOR, ApiKey.OFFSET_FETCH, ApiKey.OFFSET_COMMIT}
+_REGULAR_SHARE = 0.1
+"""A topic belongs to the regular work if it had at least this share of the busiest topic's batches."""
 _DISORDER_S = 1.0
 """During a run, the event of one broker may be read a little after a later event of another."""
 
@@ -55,10 +59,31 @@ def of_instance(seen: Observations, instance: int, events: Sequence[E]) -> list[
     return [event for event in events if instance_of(seen, event) == instance]
 
 
-def moves_since(seen: Observations, begin_s: float) -> Iterator[ClientEvent]:
+def moves_since(seen: Observations, begin_s: float) -> Iterator[Send | Delivery]:
     """Yields the successful Produce requests and the fetched batches after a time."""
     yield from (send for send in since(seen.sends, begin_s) if not send.has_failed)
     yield from since(seen.deliveries, begin_s)
+
+
+def regular_moves_since(seen: Observations, begin_s: float) -> list[Send | Delivery]:
+    """Returns those of `moves_since` that the application also made all the time before the first fault.
+
+    A process that is still starting may already move other records, for example to read its configuration or to restore its state.
+    """
+    moves = list(moves_since(seen, begin_s))
+    if not moves:
+        return []
+    period_s = (seen.measured.steady_s, seen.faults[0].at_s if seen.faults else begin_s)
+    usual_moves: list[Send | Delivery] = [*between(seen.sends, *period_s), *between(seen.deliveries, *period_s)]
+    counts = Counter((type(move), move.partition.topic) for move in usual_moves)
+    least_count = _REGULAR_SHARE * max(counts.values(), default=0)
+    return [move for move in moves if counts[type(move), move.partition.topic] >= least_count]
+
+
+def first_request_s(seen: Observations, process: Process) -> float:
+    """Returns when a process sent its first request, or infinity. On a busy machine, that may take longer than its whole first start."""
+    requests = of_instance(seen, process.instance, since(seen.requests, process.at_s))
+    return requests[0].at_s if requests else math.inf
 
 
 def latest_deliveries_to(seen: Observations, instance: int) -> list[Delivery]:
@@ -149,14 +174,14 @@ def return_to_work_s(measured: Measurements) -> float:
 
 
 def is_at_work(seen: Observations, process: Process, *, since_s: float, now_s: float) -> bool:
-    """Whether a process has moved records since a time, or has had the chance to.
+    """Whether a process has done regular work since a time, or has had the chance to.
 
     An instance may have nothing to do. A group member without partitions shows that by its heartbeats. Without a group, a process gets
-    the time that it needed for its first start.
+    the time that it needed for its first start, counted from its first request.
     """
-    if any(instance_of(seen, move) == process.instance for move in moves_since(seen, since_s)):
+    if of_instance(seen, process.instance, regular_moves_since(seen, since_s)):
         return True
     if seen.member_events:
         events = of_instance(seen, process.instance, since(seen.member_events, since_s))
         return bool(events) and events[-1].at_s - events[0].at_s > IDLE_S
-    return now_s - since_s > seen.measured.start_s + IDLE_S
+    return now_s - max(since_s, first_request_s(seen, process)) > seen.measured.start_s + IDLE_S

@@ -73,5 +73,5 @@ def may_still_come(seen: Observations, api_key: int, *, disturbed_s: float, now_
     recent = activity.since(seen.requests, disturbed_s - thresholds.REBALANCE_S)
     joined_s = [seen.waited_until_s(request, now_s) for request in recent if request.api_key == ApiKey.JOIN_GROUP]
     settled_s = max([disturbed_s, *joined_s]) + thresholds.REQUEST_GAP_S
-    is_working = any(True for _ in activity.moves_since(seen, settled_s))
+    is_working = bool(activity.regular_moves_since(seen, settled_s))
     return waited_s < thresholds.REBALANCE_S and not is_working

@@ -127,13 +127,6 @@ class Holds:
 
 
 def _start_due_s(seen: Observations, since_s: float) -> float:
-    """Returns when the processes that have started since a time would usually work, or infinity if there is none.
-
-    The time counts from a process's first request, because it may start much more slowly on a busy machine.
-    """
-    first_requests_s = []
-    for process in seen.latest_processes():
-        if process.at_s >= since_s:
-            requests = activity.of_instance(seen, process.instance, activity.since(seen.requests, process.at_s))
-            first_requests_s.append(requests[0].at_s if requests else math.inf)
+    """Returns when the processes that have started since a time would usually work, or infinity if there is none."""
+    first_requests_s = [activity.first_request_s(seen, process) for process in seen.latest_processes() if process.at_s >= since_s]
     return max(first_requests_s, default=math.inf) + seen.measured.start_s

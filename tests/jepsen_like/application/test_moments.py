@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from jepsen_like.application.activity import is_at_work
+from jepsen_like.application.faults.hits import may_still_come
 from jepsen_like.application.faults.moments import COMMIT_KEYS, Moments
 from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import MemberAction, Process
@@ -56,13 +57,29 @@ def test_group_member_is_at_work_once_it_has_records_or_has_shown_that_it_gets_n
     assert is_at_work(run.seen, process, since_s=20, now_s=60)
 
 
-def test_instance_without_a_group_gets_its_measured_start_time() -> None:
+def test_instance_without_a_group_gets_its_measured_start_time_from_its_first_request() -> None:
     run = Run()
     run.seen.measured = Measurements(start_s=20)
     process = Process(instance=1, at_s=20)
-    assert [is_at_work(run.seen, process, since_s=20, now_s=now_s) for now_s in (45, 47)] == [False, True]
-    run.send(30, "a")
-    assert is_at_work(run.seen, process, since_s=20, now_s=31)
+    assert not is_at_work(run.seen, process, since_s=20, now_s=59)
+    run.request(60, ApiKey.METADATA)
+    assert [is_at_work(run.seen, process, since_s=20, now_s=now_s) for now_s in (85, 87)] == [False, True]
+    run.send(70, "a")
+    assert is_at_work(run.seen, process, since_s=20, now_s=71)
+
+
+def test_start_is_not_over_while_a_process_moves_only_records_outside_its_regular_work() -> None:
+    run = Run()
+    run.send(1, ["status"], partition=INVOICES)
+    for offset in range(20):
+        run.fetch(2 + offset / 10, offset, offset + 1)
+    process = Process(instance=1, at_s=20)
+    run.send(22, ["status"], partition=INVOICES)
+    assert not is_at_work(run.seen, process, since_s=20, now_s=23)
+    assert may_still_come(run.seen, ApiKey.OFFSET_FETCH, disturbed_s=20, now_s=23)
+    run.fetch(24, 20, 21)
+    assert is_at_work(run.seen, process, since_s=20, now_s=25)
+    assert not may_still_come(run.seen, ApiKey.OFFSET_FETCH, disturbed_s=20, now_s=25)
 
 
 @pytest.mark.parametrize(("instance", "committed", "expected"), [(1, 2, True), (1, 9, False), (2, 2, False)])

@@ -11,7 +11,7 @@ from typing import Protocol, TypeVar
 
 from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import Delivery, Observations, Partition, Process, Send
-from jepsen_like.application.thresholds import IDLE_S, RETURN_TO_WORK_S, SECOND_ROUND_S, STABLE_GROUP_S, STEADY_PRODUCER_S
+from jepsen_like.application.thresholds import IDLE_S, RETURN_TO_WORK_S, SECOND_ROUND_S, SLOW_START_FACTOR, STABLE_GROUP_S, STEADY_PRODUCER_S
 from raftkafka.faults.kinds import KINDS
 from raftkafka.protocol.api_keys import ApiKey
 
@@ -169,19 +169,21 @@ def produces_steadily(measured: Measurements) -> bool:
 
 
 def return_to_work_s(measured: Measurements) -> float:
-    """Returns how long an application may need to work again after a fault. A start on a busy machine can take twice as long."""
-    return RETURN_TO_WORK_S + 2 * measured.start_s + (measured.send_interval_s or 0.0)
+    """Returns how long an application may need to work again after a fault."""
+    return RETURN_TO_WORK_S + SLOW_START_FACTOR * measured.start_s + (measured.send_interval_s or 0.0)
 
 
 def is_at_work(seen: Observations, process: Process, *, since_s: float, now_s: float) -> bool:
     """Whether a process has done regular work since a time, or has had the chance to.
 
-    An instance may have nothing to do. A group member without partitions shows that by its heartbeats. Without a group, a process gets
-    the time that it needed for its first start, counted from its first request.
+    An instance may have nothing to do, so it gets only the time of its first start, counted from its first request. A group member must
+    also show by its heartbeats that it has joined.
     """
     if of_instance(seen, process.instance, regular_moves_since(seen, since_s)):
         return True
+    if now_s < first_request_s(seen, process) + seen.measured.start_s + IDLE_S:
+        return False
     if seen.member_events:
         events = of_instance(seen, process.instance, since(seen.member_events, since_s))
         return bool(events) and events[-1].at_s - events[0].at_s > IDLE_S
-    return now_s - max(since_s, first_request_s(seen, process)) > seen.measured.start_s + IDLE_S
+    return now_s - since_s > seen.measured.start_s + IDLE_S

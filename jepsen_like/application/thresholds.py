@@ -204,6 +204,8 @@ STEADY_PRODUCER_S = 3.0
 """An application that produces at least this often counts as working only when it produces."""
 RETURN_TO_WORK_S = 45.0
 """How long an application gets to work again after a fault, apart from its start. That is the default session timeout of a group."""
+SLOW_START_FACTOR = 2
+"""A start on a busy machine can take this many times as long as the one that the run has measured."""
 IDLE_S = 6.0
 """An instance that has been up for this long without moving a record has nothing to do. That is two heartbeats of a group member."""
 REBALANCE_S = 15.0

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Callable, Sequence
 
@@ -28,7 +29,8 @@ class Hits:
         self._final_count = schedule.step_count + len(steps)
         self._is_in_effect = False
         self._first_hits_s: dict[ActiveFault, float] = {}
-        self._disturbed_s = time.time()
+        self._began_s = time.time()
+        self._disturbed_s = self._began_s
         """When a fault last acted on the application, which may send further requests in response."""
 
     def poll(self) -> None:
@@ -54,6 +56,8 @@ class Hits:
 
         api_keys = {api_key_of(fault.spec.requests.api) for fault in waiting}
         with self._watch.now() as seen:
+            if any(now_s < due_in_start_s(seen, api_key, since_s=self._began_s) for api_key in api_keys):
+                return
             if any(may_still_come(seen, api_key, disturbed_s=self._disturbed_s, now_s=now_s) for api_key in api_keys):
                 return
         for fault in waiting:
@@ -63,6 +67,20 @@ class Hits:
 def is_used_up(fault: ActiveFault) -> bool:
     """Returns whether a fault has rejected or dropped as many requests as it may. A delay lasts beyond its last request."""
     return fault.kind.alters_responses and fault.spec.amount is None and affected_count(fault) == fault.spec.requests.times
+
+
+def due_in_start_s(seen: Observations, api_key: int, *, since_s: float) -> float:
+    """Returns until when the processes that have started since a time may send a request, judging by the application's first start.
+
+    A process may create one of its clients long after another one has begun to work.
+    """
+    first_fault_s = seen.faults[0].at_s if seen.faults else since_s
+    first_use_s = next((request.at_s for request in seen.requests if request.api_key == api_key), math.inf)
+    if first_use_s > first_fault_s:
+        return -math.inf
+    usual_delay_s = first_use_s - seen.requests[0].at_s
+    first_requests_s = [activity.first_request_s(seen, process) for process in seen.latest_processes() if process.at_s >= since_s]
+    return max(filter(math.isfinite, first_requests_s), default=-math.inf) + thresholds.SLOW_START_FACTOR * usual_delay_s
 
 
 def may_still_come(seen: Observations, api_key: int, *, disturbed_s: float, now_s: float) -> bool:

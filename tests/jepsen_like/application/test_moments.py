@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from jepsen_like.application.activity import is_at_work
-from jepsen_like.application.faults.hits import may_still_come
+from jepsen_like.application.faults.hits import due_in_start_s, may_still_come
 from jepsen_like.application.faults.moments import COMMIT_KEYS, Moments
 from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import MemberAction, Process
@@ -55,6 +55,20 @@ def test_group_member_is_at_work_once_it_has_records_or_has_shown_that_it_gets_n
     assert not is_at_work(run.seen, process, since_s=20, now_s=60)
     run.member(47, MemberAction.CONTINUE)
     assert is_at_work(run.seen, process, since_s=20, now_s=60)
+    run.seen.measured = Measurements(start_s=30)
+    assert not is_at_work(run.seen, process, since_s=20, now_s=60), "it may still be restoring its state"
+
+
+def test_fault_waits_for_a_request_that_came_late_in_the_first_start() -> None:
+    run = Run()
+    run.request(1, ApiKey.METADATA)
+    run.request(8, ApiKey.INIT_PRODUCER_ID)
+    run.restart(20)
+    assert due_in_start_s(run.seen, ApiKey.INIT_PRODUCER_ID, since_s=20) < 0, "a process that never connects must not block the run"
+    run.request(30, ApiKey.METADATA)
+    assert due_in_start_s(run.seen, ApiKey.INIT_PRODUCER_ID, since_s=20) == 44
+    assert due_in_start_s(run.seen, ApiKey.LEAVE_GROUP, since_s=20) < 0
+    assert due_in_start_s(run.seen, ApiKey.INIT_PRODUCER_ID, since_s=31) < 0
 
 
 def test_instance_without_a_group_gets_its_measured_start_time_from_its_first_request() -> None:

@@ -48,7 +48,7 @@ from jepsen_like.application.open_transactions import has_open_transaction
 from jepsen_like.application.pipeline import Traces
 from jepsen_like.application.setup_problems import Symptom
 from jepsen_like.application.thresholds import SETTLE_S
-from jepsen_like.application.trial_results import cell_results, with_errors
+from jepsen_like.application.trial_results import cell_results, doubts_about, with_errors
 from jepsen_like.application.verdict import Criteria, Ending, Reason, Result, Verdict, with_long_stall
 
 
@@ -109,6 +109,8 @@ class _Analysis:
         self._incidents += check_recoveries(seen, ending.recoveries)
         self._check_requests(seen)
         self._doubts += ending.omitted(Reason.UNMET)
+        if self._criteria.needs_faults:
+            self._doubts += doubts_about(ending.trials)
 
         setup_problem = ending.setup_problem
         if setup_problem is not None:

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Sequence
 import attrs
 
 from jepsen_like.application.cells import Cell, CellResult, combined_results
+from jepsen_like.application.checks.recovery_state import Obstacle
 from jepsen_like.application.findings import Finding, Incident, counted
 from jepsen_like.application.observations import FaultSpan, grouped
 
@@ -43,6 +44,11 @@ class TrialResult:
     """The names of the findings that began in it and fail the run."""
     began_s: float | None = None
     duration_s: float = 0.0
+
+    @property
+    def has_missed(self) -> bool:
+        """Whether it was not tested for another reason than that the run could not measure the recovery."""
+        return self.outcome is TrialOutcome.NOT_TESTED and self.reason not in list(Obstacle)
 
     @property
     def text(self) -> str:
@@ -80,6 +86,14 @@ def cell_results(cells: Iterable[Cell], results: Iterable[TrialResult], faults: 
     by_trial = {result.name: by_outcome[result.outcome] for result in results if result.outcome in by_outcome}
     tested = [(cell, by_trial[fault.trial]) for fault in faults if fault.trial in by_trial for cell in fault.cells]
     return combined_results([*((cell, CellResult.NOT_TESTED) for cell in cells), *tested])
+
+
+def doubts_about(results: Sequence[TrialResult]) -> list[str]:
+    """Returns a doubt if every trial that began has missed. A fault that only prepared one, such as a restart, must not pass the run."""
+    begun = [result for result in results if result.began_s is not None]
+    if begun and all(result.has_missed for result in begun):
+        return [f"Every trial has missed the application. {begun[0].name} was {begun[0].text}."]
+    return []
 
 
 def own_trials(results: Iterable[TrialResult]) -> list[TrialResult]:

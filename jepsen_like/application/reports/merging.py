@@ -18,7 +18,7 @@ from jepsen_like.application.kinds import BACKLOG_TITLE, Severity
 from jepsen_like.application.observations import grouped
 from jepsen_like.application.reports.ci_reports import trial_from_json, trial_json
 from jepsen_like.application.reports.coverage_tables import coverage_from_json, coverage_json
-from jepsen_like.application.trial_results import TrialOutcome, TrialResult, untested_trial_texts
+from jepsen_like.application.trial_results import TrialOutcome, TrialResult, doubts_about, untested_trial_texts
 from jepsen_like.application.verdict import Result, with_long_stall, worst_of
 
 Json = dict[str, Any]
@@ -133,7 +133,7 @@ def _coverage_doubts(data: Json) -> list[str]:
         doubts.append(f"No shard or job has a result for these essential trials: {', '.join(missed)}.")
     if not any(fault["tested_clients"] for fault in data["faults"]):
         doubts.append("No client worked through a fault that affected it, and so none was tested.")
-    return doubts
+    return doubts + doubts_about(trials_of(data))
 
 
 def _untested_by_all(parts: Iterable[Json]) -> list[str]:

@@ -6,9 +6,11 @@ import attrs
 import pytest
 
 from jepsen_like.application.checks.progress import GroupLag
+from jepsen_like.application.checks.recovery_state import Obstacle
 from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import Client, End, MemberAction, Partition, Process
 from jepsen_like.application.selection import Allowance
+from jepsen_like.application.trial_results import TrialOutcome, TrialResult
 from jepsen_like.application.verdict import Criteria, Ending, Result
 from raftkafka.base.errors import ErrorCode
 from raftkafka.protocol.api_keys import ApiKey
@@ -294,3 +296,11 @@ def test_client_that_stalls_until_after_a_fault_is_tested_but_an_idle_one_is_not
     run.elect(14, 2)
     run.send(20, "a", created_s=[created_s])
     assert run.verdict().result is result
+
+
+@pytest.mark.parametrize(
+    ("why", "result"), [("the application sent no such request", Result.UNKNOWN), (Obstacle.NO_SPARE_BROKER.value, Result.PASSED)]
+)
+def test_fault_that_only_prepared_a_trial_does_not_pass_the_run(why: str, result: Result) -> None:
+    trial = TrialResult(name="request/start", purpose="", is_essential=False, outcome=TrialOutcome.NOT_TESTED, reason=why, began_s=9)
+    assert working().verdict(Ending(trials=[trial])).result is result

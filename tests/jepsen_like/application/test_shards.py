@@ -49,6 +49,14 @@ def test_passed_shards_pass_and_can_be_merged_again(tmp_path: Path) -> None:
         assert (result.exit_code, "2 trials: 2 recovered" in result.output) == (0, True), result.output
 
 
+@pytest.mark.parametrize(("missed_count", "exit_code"), [(1, 0), (2, 3)])
+def test_result_is_unknown_if_the_trials_of_all_shards_have_missed(tmp_path: Path, missed_count: int, exit_code: int) -> None:
+    paths = [write_shard(tmp_path, number) / "report.json" for number in (1, 2)]
+    for path in paths[:missed_count]:
+        path.write_text(path.read_text().replace('"recovered"', '"not-tested"'))
+    assert merge(tmp_path).exit_code == exit_code
+
+
 def test_failure_is_in_every_report_with_a_plan_that_exists(tmp_path: Path) -> None:
     write_shard(tmp_path, 1)
     write_shard(tmp_path, 2, fails=True)

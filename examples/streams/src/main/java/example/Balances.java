@@ -9,6 +9,7 @@ import org.apache.kafka.common.serialization.Serdes;
 import org.apache.kafka.streams.KafkaStreams;
 import org.apache.kafka.streams.StreamsBuilder;
 import org.apache.kafka.streams.StreamsConfig;
+import org.apache.kafka.streams.errors.StreamsUncaughtExceptionHandler.StreamThreadExceptionResponse;
 import org.apache.kafka.streams.kstream.Consumed;
 import org.apache.kafka.streams.kstream.Materialized;
 import org.apache.kafka.streams.kstream.Produced;
@@ -29,6 +30,11 @@ public class Balances {
             System.getenv("KAFKA_BOOTSTRAP_SERVERS")
         );
         config.put(StreamsConfig.STATE_DIR_CONFIG, System.getenv("STATE_DIR"));
+        // Streams has four clients, which wait for a hung broker one after another.
+        config.put(StreamsConfig.REQUEST_TIMEOUT_MS_CONFIG, 10_000);
+        // With the default of 50 ms, the restore consumer can keep reconnecting to
+        // that broker for minutes.
+        config.put(StreamsConfig.RECONNECT_BACKOFF_MS_CONFIG, 1_000);
         if (!MISTAKE) {
             // With the default, at_least_once, a payment that is processed again after
             // a crash is added again.
@@ -51,6 +57,11 @@ public class Balances {
             .to("balances", Produced.with(Serdes.String(), Serdes.Long()));
 
         KafkaStreams streams = new KafkaStreams(builder.build(), config);
+        // A transaction times out if a broker hangs for 10 s. Its commit then fails,
+        // which by default shuts the whole application down.
+        streams.setUncaughtExceptionHandler(error ->
+            StreamThreadExceptionResponse.REPLACE_THREAD
+        );
         CountDownLatch failed = new CountDownLatch(1);
         streams.setStateListener((state, previous) -> {
             if (state == KafkaStreams.State.ERROR) {

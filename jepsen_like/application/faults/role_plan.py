@@ -156,4 +156,4 @@ class RolePlan:
 
 
 def _cells_of(fault: RoleFault, case: _Case) -> list[Cell]:
-    return [Cell(ROLES, fault.kind, role.value, case.situation.word) for role in case.roles]
+    return [Cell(ROLES, fault.kind, role.value, case.situation.word) for role in case.roles if case.situation in SITUATIONS[role]]

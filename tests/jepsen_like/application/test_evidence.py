@@ -5,8 +5,9 @@ from __future__ import annotations
 import attrs
 import pytest
 
-from jepsen_like.application.checks.progress import GroupLag
+from jepsen_like.application.checks.progress import GroupLag, silent_consumers, silent_producers
 from jepsen_like.application.checks.recovery_state import Obstacle
+from jepsen_like.application.logs import Logs
 from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import Client, End, MemberAction, Partition, Process
 from jepsen_like.application.selection import Allowance
@@ -153,6 +154,32 @@ def test_consumer_that_is_replaced_under_a_new_client_id_has_not_stopped() -> No
     run.fetch(99.5, 11, 99, client="app-2")
     run.commit(99.6, 99, client="app-2")
     assert run.found() == {}
+
+
+@pytest.mark.parametrize("is_consumer", [True, False])
+@pytest.mark.parametrize(
+    ("seconds_by_client", "stopped"),
+    [
+        pytest.param({"a": [*range(1, 12), *range(30, 100)], "b": range(12, 30)}, [], id="an earlier id returns"),
+        pytest.param({"a": [*range(1, 12), 30], "b": range(12, 100)}, [], id="a paused broker reads a late request"),
+        pytest.param({"a": range(1, 100), "b": range(1, 30)}, ["b"], id="one of two clients stops"),
+        pytest.param({"a": [*range(1, 12), *range(30, 35)], "b": range(12, 30)}, ["a"], id="the replacement stops too"),
+    ],
+)
+def test_client_has_stopped_only_if_none_took_its_place(is_consumer: bool, seconds_by_client: dict, stopped: list[str]) -> None:
+    run = Run()
+    run.seen.healed_s = 40
+    for second, client in sorted((second, client) for client, seconds in seconds_by_client.items() for second in seconds):
+        if is_consumer:
+            run.feed(second, "x")
+            run.member(second, MemberAction.CONTINUE, client=client)
+            run.fetch(second, run.end_offset - 1, run.end_offset, client=client)
+        else:
+            run.send(second, "x", client=client, responds=second < max(seconds_by_client[client]))
+    run.feed(99.5, "x")
+    logs = Logs(run.seen)
+    backlogs = silent_consumers(run.seen, logs, []) if is_consumer else silent_producers(run.seen, logs)
+    assert [backlog.client for backlog in backlogs] == stopped
 
 
 def test_producer_that_is_replaced_under_a_new_client_id_has_not_stopped() -> None:

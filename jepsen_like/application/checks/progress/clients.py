@@ -4,10 +4,22 @@ from __future__ import annotations
 
 import math
 from collections import defaultdict
+from collections.abc import Iterable
+
+import attrs
 
 from jepsen_like.application import thresholds
 from jepsen_like.application.findings import fault_during
 from jepsen_like.application.observations import End, Observations
+
+
+@attrs.frozen(kw_only=True)
+class Life:
+    """A client id that was in use from `first_s` until `last_s`."""
+
+    client: str
+    first_s: float
+    last_s: float
 
 
 def first_fault_s(seen: Observations) -> float:
@@ -35,11 +47,19 @@ def runs_to_the_end(seen: Observations, client: str, at_s: float = math.inf) -> 
     return process.end is not End.EXITED and process.until_s >= seen.end_s
 
 
-def may_replace(seen: Observations, new_client: str, old_client: str, *, new_began_s: float, old_ended_s: float) -> bool:
-    """Whether a client began in the same instance when another one ended, or later. Some libraries number their client ids."""
-    if new_client == old_client or seen.identity(new_client).instance != seen.identity(old_client).instance:
-        return False
-    return new_began_s > old_ended_s - thresholds.REPLACED_S
+def is_replaced(seen: Observations, old: Life, alike: Iterable[Life]) -> bool:
+    """Returns whether its instance continues a client's work under another client id. `alike` has the clients that do such work.
+
+    Some libraries number their client ids, and Kafka Streams reuses the numbers. A successor therefore either began when the client
+    ended, or has restored the number of clients that the instance had before the faults.
+    """
+    instance = seen.identity(old.client).instance
+    others = [life for life in alike if life.client != old.client and seen.identity(life.client).instance == instance]
+    survivors = [life for life in others if life.last_s > old.last_s]
+    if any(life.first_s > old.last_s - thresholds.REPLACED_S for life in survivors):
+        return True
+    usual_count = sum(life.first_s < first_fault_s(seen) and not stopped_before_the_faults(seen, life.last_s) for life in (old, *others))
+    return len(survivors) >= max(1, usual_count)
 
 
 def topics_read(seen: Observations) -> defaultdict[str, set[str]]:

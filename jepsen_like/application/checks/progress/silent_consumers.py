@@ -29,12 +29,9 @@ _CONSUMER_KEYS = frozenset(
 
 
 @attrs.frozen(kw_only=True)
-class _Consumer:
-    """A client that sent the requests of a consumer from `first_s` until `last_s`."""
+class _Consumer(clients.Life):
+    """A client that sent the requests of a consumer."""
 
-    client: str
-    first_s: float
-    last_s: float
     topics: frozenset[str]
     last_event: MemberEvent | None
     """It is None if the consumer has never been a member of a group."""
@@ -48,7 +45,7 @@ def silent_consumers(seen: Observations, logs: Logs, readings: Sequence[Reading]
     for consumer in consumers:
         if not _is_silent(seen, consumer) or _has_finished(seen, logs, consumer, readings):
             continue
-        if any(_replaces(seen, new=other, old=consumer) for other in consumers):
+        if clients.is_replaced(seen, consumer, [other for other in consumers if _are_alike(consumer, other)]):
             continue
         count = _count_records_after(logs, consumer.topics, consumer.last_s)
         if count:
@@ -117,13 +114,11 @@ def _has_become_the_writer(seen: Observations, logs: Logs, reading: Reading) -> 
     return bool(writers_before) and writers_before[-1] != own_instance and writers_after == {own_instance}
 
 
-def _replaces(seen: Observations, *, new: _Consumer, old: _Consumer) -> bool:
-    """Whether a consumer continues the work of another one under a new client id."""
-    if not clients.may_replace(seen, new.client, old.client, new_began_s=new.first_s, old_ended_s=old.last_s):
-        return False
-    if new.topics & old.topics:
+def _are_alike(one: _Consumer, other: _Consumer) -> bool:
+    """Returns whether two consumers share a topic or their group."""
+    if one.topics & other.topics:
         return True
-    return new.last_event is not None and old.last_event is not None and new.last_event.group == old.last_event.group
+    return one.last_event is not None and other.last_event is not None and one.last_event.group == other.last_event.group
 
 
 def _count_records_after(logs: Logs, topics: Collection[str], after_s: float) -> int:

@@ -52,13 +52,14 @@ def _how_it_stopped(seen: Observations, logs: Logs, sends: Sequence[Send], succe
 
 
 def _was_replaced(seen: Observations, last: Send, sends_by_client: Mapping[str, Sequence[Send]]) -> bool:
-    """Whether a producer with a new client id has written to the same topic since a producer's last attempt."""
+    """Returns whether a producer with another client id has taken over the topic of a producer's last attempt."""
+    writers = []
     for client, sends in sends_by_client.items():
-        if clients.may_replace(seen, client, last.client, new_began_s=sends[0].at_s, old_ended_s=last.at_s):
-            later_topics = {send.partition.topic for send in sends if send.at_s > last.at_s and not send.has_failed}
-            if last.partition.topic in later_topics:
-                return True
-    return False
+        successes = (send for send in reversed(sends) if send.partition.topic == last.partition.topic and not send.has_failed)
+        if (latest := next(successes, None)) is not None:
+            writers.append(clients.Life(client=client, first_s=sends[0].at_s, last_s=latest.at_s))
+    old = clients.Life(client=last.client, first_s=sends_by_client[last.client][0].at_s, last_s=last.at_s)
+    return clients.is_replaced(seen, old, writers)
 
 
 def _was_taken_over(seen: Observations, last: Send) -> bool:

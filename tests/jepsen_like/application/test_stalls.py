@@ -93,6 +93,22 @@ def test_copy_that_a_paused_broker_rejects_after_the_successful_retry_begins_no_
     assert parts(run) == [(0, 0, 0)]
 
 
+@pytest.mark.parametrize("ended", [None, "process", "transaction"])
+@pytest.mark.parametrize("next_value", ["d", "e"])
+def test_batch_waits_beyond_its_process_or_transaction_only_if_it_is_sent_again(ended: str | None, next_value: str) -> None:
+    run = Run()
+    run.send(9, "a")
+    run.send(10, "d", sequence=0, is_transactional=True, responds=False, stored=False)
+    run.elect(12, 2)
+    run.send(600, next_value, sequence=0, is_transactional=True)
+    if ended == "process":
+        run.restart(20)
+    elif ended == "transaction":
+        run.seen.sends[-1].header = run.seen.sends[-1].header._replace(producer_epoch=9)
+    [stall] = measure_stalls(run.seen)
+    assert (stall.to_notice_s > 500) == (ended is None or next_value == "d")
+
+
 def test_old_event_times_are_not_taken_for_waiting() -> None:
     run = Run()
     run.send(9, "a", created_s=[1])

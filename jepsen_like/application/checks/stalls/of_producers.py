@@ -7,6 +7,7 @@ from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 
 from jepsen_like.application import thresholds
+from jepsen_like.application.checks.producers.attempts import content_hash
 from jepsen_like.application.checks.stalls.stall import LeaderChange, Stall, StallMeter, Wait
 from jepsen_like.application.observations import Observations, Send, grouped
 
@@ -14,7 +15,7 @@ from jepsen_like.application.observations import Observations, Send, grouped
 def producer_stalls(seen: Observations, meter: StallMeter) -> Iterator[Stall]:
     """Yields the stall of each producer in each partition after each of its leader changes."""
     for (_, partition), sends in grouped(seen.sends, lambda send: (send.client, send.partition)).items():
-        for wait in _waits(meter.leaders_of(partition).changes, _without_late_copies(sends)):
+        for wait in _waits(seen, meter.leaders_of(partition).changes, _without_late_copies(sends)):
             if (stall := meter.stall_of(wait)) is not None:
                 yield stall
 
@@ -33,7 +34,7 @@ def _without_late_copies(sends: Sequence[Send]) -> list[Send]:
     return remaining
 
 
-def _waits(changes: Sequence[LeaderChange], sends: Sequence[Send]) -> Iterator[Wait]:
+def _waits(seen: Observations, changes: Sequence[LeaderChange], sends: Sequence[Send]) -> Iterator[Wait]:
     """Yields how a producer waited after each leader change, unless it had not begun yet or delivered nothing more."""
     usual_delay_s = _usual_delay_s(sends)
     successes = [send for send in sends if _succeeded_s(send) is not None]
@@ -49,9 +50,23 @@ def _waits(changes: Sequence[LeaderChange], sends: Sequence[Send]) -> Iterator[W
             begin_s = max(change.old.until_s, _wanted_s(sends[first], usual_delay_s))
             yield Wait(client=success.client, change=change, begin_s=begin_s, served_s=acknowledged_s, attempts=attempts)
             first += 1
+        while _was_abandoned(seen, sends[first], success):
+            first += 1
         wanted_s = min(_wanted_s(sends[first], usual_delay_s), _wanted_s(success, usual_delay_s))
         begin_s = max(change.old.until_s, wanted_s)
         yield Wait(client=success.client, change=change, begin_s=begin_s, served_s=_succeeded_s(success), attempts=attempts)
+
+
+def _was_abandoned(seen: Observations, attempt: Send, success: Send) -> bool:
+    """Returns whether an attempt ended with its process or its transaction, and the next success has none of its records.
+
+    Another client may then have delivered them, and the same client id may return to the partition much later.
+    """
+    is_same_process = seen.process_of(attempt.client, attempt.at_s) is seen.process_of(success.client, success.at_s)
+    has_new_epoch = attempt.header.is_transactional and attempt.header.producer_epoch != success.header.producer_epoch
+    if is_same_process and not has_new_epoch:
+        return False
+    return set(map(content_hash, attempt.records())).isdisjoint(map(content_hash, success.records()))
 
 
 def _first_attempt_index(change: LeaderChange, sends: Sequence[Send]) -> int:

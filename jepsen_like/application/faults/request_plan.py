@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Iterator, Sequence
 from random import Random
 
 import attrs
 
-from jepsen_like.application import thresholds
+from jepsen_like.application import activity, thresholds
 from jepsen_like.application.cells import REQUESTS, Cell
 from jepsen_like.application.faults.request_table import NOT_LEADER, Error, Feature, api_of, usual_interval_s
 from jepsen_like.application.faults.situations import ELECTED_S, RoundOptions, Situation, possible_situations
@@ -40,6 +41,8 @@ class Failure:
     api_key: int
     effect: Error | str
     length_s: float = 0.0
+    is_seen_only_at_start: bool = False
+    """Whether the application has sent this request while it started, but not since."""
 
     @property
     def api_name(self) -> str:
@@ -47,8 +50,11 @@ class Failure:
 
     @property
     def situations(self) -> Sequence[Situation]:
-        needs_election = isinstance(self.effect, Error) and self.effect.needs_election
-        return [Situation.ELECTION] if needs_election else api_of(self.api_key).situations
+        """The situations in which the application may send the request, the likeliest first."""
+        if isinstance(self.effect, Error) and self.effect.needs_election:
+            return [Situation.ELECTION]
+        usual = api_of(self.api_key).situations
+        return [Situation.START, *usual] if self.is_seen_only_at_start and Situation.START not in usual else usual
 
     @property
     def cell(self) -> Cell:
@@ -113,7 +119,7 @@ class RequestPlan:
             if skips:
                 name = _DEFAULT_NAMES.get(situation, f"request/{situation.word}")
                 trials.append(self._trial(name, "failed requests", skips, situation))
-        if errors := [each for each in self._prolonged if isinstance(each.effect, Error) and Situation.BUSY in each.situations]:
+        if errors := [each for each in self._prolonged if isinstance(each.effect, Error) and each.situations[0] is Situation.BUSY]:
             failure = chosen_by(self._seed, errors)
             trials.append(attrs.evolve(self._trial_of(failure, Situation.BUSY), name="request/prolonged"))
         return trials
@@ -131,9 +137,10 @@ class RequestPlan:
 
     def _choose(self, api_key: int, situation: Situation) -> dict[Failure, int]:
         """Returns the failures of an API in a default trial, each with the number of requests before it."""
-        if situation not in api_of(api_key).situations:
+        slow, lost, *errors = self._single[api_key]
+        if situation not in slow.situations:
             return {}
-        slow, lost, *errors = (failure for failure in self._single[api_key] if situation in failure.situations)
+        errors = [error for error in errors if situation in error.situations]
         turn = self._seed - 1
         interval_s = usual_interval_s(api_key, self._measured)
         if interval_s is None:
@@ -192,8 +199,10 @@ def _failures_of(seen: Observations, api_key: int) -> Iterator[Failure]:
         Feature.LEADER_EPOCH: api_key in seen.api_keys_with_epochs or api_key == ApiKey.OFFSET_FOR_LEADER_EPOCH,
         Feature.TRANSACTIONAL_ID: bool(idempotent_sends) and all(send.header.is_transactional for send in idempotent_sends),
     }
-    yield Failure(api_key, _SLOW)
-    yield Failure(api_key, _LOST)
+    is_seen_at_work = any(request.api_key == api_key for request in activity.since(seen.requests, seen.measured.steady_s))
+    failure_by = functools.partial(Failure, api_key, is_seen_only_at_start=bool(clients) and not is_seen_at_work)
+    yield failure_by(_SLOW)
+    yield failure_by(_LOST)
     for error in api_of(api_key).errors:
         if has_feature[error.needs] and all(version in error.versions for version in versions):
-            yield Failure(api_key, error)
+            yield failure_by(error)

@@ -108,14 +108,15 @@ def most_productive_first(trials: Iterable[Trial], seen: Observations) -> list[T
     """Sorts the trials by the bugs that they find per second.
 
     The essential ones come first, because a run cannot pass without them. Those that excuse an exit come last, because any other trial
-    would have to wait a minute after them.
+    would have to wait a minute after them. The trials of `--thorough` follow all default ones, which would otherwise wait for the many
+    variants of one fault.
     """
 
     def bugs_per_s(trial: Trial) -> float:
         # The added bug stands for the unknown ones. A repetition finds only what the earlier ones have missed.
         return (_usual(trial).bug_count + 1) / trial.repetition / expected_s(trial, seen)
 
-    return sorted(trials, key=lambda trial: (not trial.is_essential, trial.has_outage, -bugs_per_s(trial)))
+    return sorted(trials, key=lambda trial: (not trial.is_essential, trial.needs_thorough, trial.has_outage, -bugs_per_s(trial)))
 
 
 def longest_first(trials: Iterable[Trial], seen: Observations) -> list[Trial]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import attrs
+
 from jepsen_like.application.cells import Cell
 from jepsen_like.application.faults.broker_plan import BrokerPlan
 from jepsen_like.application.faults.request_plan import RequestPlan
@@ -36,7 +38,8 @@ class Round:
 
     def all_trials(self) -> list[Trial]:
         """Returns the trials of `--thorough`. The outages come last, because any other trial would have to wait after them."""
-        trials = [*self.trials(), *self._requests.all_trials(), *self._roles.all_trials()]
+        trials = self.trials()
+        trials += (attrs.evolve(trial, needs_thorough=True) for trial in (*self._requests.all_trials(), *self._roles.all_trials()))
         return sorted(trials, key=lambda trial: trial.has_outage)
 
     def cells(self) -> list[Cell]:

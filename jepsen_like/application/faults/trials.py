@@ -83,6 +83,8 @@ class Trial:
     load: Load = Load.BUSY
     is_in_round: bool = False
     """Whether the run may leave it out because of `--time`, or because it is close to a limit."""
+    needs_thorough: bool = False
+    """Whether a default run lacks it."""
     cells: Mapping[Cell, Fault | None] = attrs.field(factory=dict)
     """What it tests. A cell with a fault of requests counts only if that fault has affected one."""
     aims_at_serving_follower: bool = False

@@ -9,6 +9,7 @@ import pytest
 
 from jepsen_like.application.cells import REQUESTS, ROLES
 from jepsen_like.application.faults.default_faults import delay_between_s
+from jepsen_like.application.faults.estimates import most_productive_first
 from jepsen_like.application.faults.plan_trials import trials_of_plan
 from jepsen_like.application.faults.request_table import APIS
 from jepsen_like.application.faults.role_table import Role
@@ -89,6 +90,29 @@ def test_thorough_run_has_every_cell_under_the_same_names_for_every_seed() -> No
     assert cells_of(trials, REQUESTS) | cells_of(trials, ROLES) == set(round_of().cells())
     assert {trial.name for trial in numbered(trials)} == {trial.name for trial in numbered(round_of(seed=2).all_trials())}
     assert all(matches(trial.name, "leadership/pause-broker") for trial in trials if trial.steps[0].fault.kind == "pause")
+
+
+@pytest.mark.parametrize("api", ["Produce", "Fetch", "EndTxn"])
+@pytest.mark.parametrize("is_sent_at_work", [False, True])
+def test_request_that_a_service_sends_only_at_its_start_fails_during_a_start(api: str, is_sent_at_work: bool) -> None:
+    run = service()
+    run.seen.measured = attrs.evolve(run.seen.measured, steady_s=8)
+    run.request(9 if is_sent_at_work else 7, api_key_of(api))
+    trials = {trial.name: trial for trial in round_of(run).all_trials()}
+    assert (api in {cell.row for cell in trials["request/start"].cells}) != is_sent_at_work
+    assert (f"request/{api}/lost/start" in trials) != is_sent_at_work
+    assert f"request/{api}/lost/busy" in trials, "the request may only be rare"
+
+
+def test_idle_producer_counts_as_no_test_of_its_leader() -> None:
+    assert not [cell for cell in round_of().cells() if (cell.column, cell.case) == (Role.OUTPUT, "idle")]
+
+
+def test_thorough_run_that_may_end_early_begins_like_a_default_run() -> None:
+    seen = service().seen
+    default = most_productive_first(numbered(round_of().trials()), seen)
+    thorough = most_productive_first(numbered(round_of().all_trials()), seen)
+    assert thorough[: len(default)] == default
 
 
 def test_short_plan_repeats_each_trial() -> None:

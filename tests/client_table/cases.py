@@ -128,12 +128,14 @@ BUGS = {
         # That version also panics after a rejected request, which does not count.
         Bug("sarama-2129", "sarama", "1.31.1", "1.33.0", "pipelined", finding="stopped-working"),
         # The follower from which the consumer fetches restarts.
+        # Both versions also have sarama-2129, which can stall them in other trials.
         Bug(
             "sarama-2090",
             "sarama",
             "1.30.1",
             "1.31.0",
             "rack",
+            options=("--only", "restart-follower"),
             finding="stopped-working",
             remaining_bug="the producer panics when it retries with further requests in flight, on Apache Kafka too",
         ),

@@ -11,7 +11,14 @@ from typing import Protocol, TypeVar
 
 from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import Delivery, Observations, Partition, Process, Send
-from jepsen_like.application.thresholds import IDLE_S, RETURN_TO_WORK_S, SECOND_ROUND_S, SLOW_START_FACTOR, STABLE_GROUP_S, STEADY_PRODUCER_S
+from jepsen_like.application.thresholds import (
+    IDLE_S,
+    RETURN_TO_WORK_S,
+    SECOND_ROUND_S,
+    SLOW_START_FACTOR,
+    STABLE_GROUP_S,
+    STEADY_PRODUCER_S,
+)
 from raftkafka.faults.kinds import KINDS
 from raftkafka.protocol.api_keys import ApiKey
 

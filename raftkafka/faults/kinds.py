@@ -453,6 +453,7 @@ _TABLE = {
             "reject an instance's writes for this long, and then crash it", options=("topic",), amount=_ms(15_000, high=HOUR_MS)
         ),
         "restart-instance": _on_instance("stop an instance with SIGTERM, and restart it later", options=()),
+        "expire-offsets": _on_instance("crash an idle instance, and restart it as if its offsets and its input had expired", options=()),
         "pause-instance": _on_instance("pause an instance until it has lost its partitions, and resume it later"),
     },
 }

@@ -75,6 +75,8 @@ class FaultRule:
     """What Metadata responses say about these partitions: the topic, the index, the leader, its epoch, the replicas and the ISR."""
     hidden_topics: Sequence[str] = ()
     """The topics that do not exist according to Metadata responses."""
+    expired_offsets: Sequence[Sequence[Any]] = ()
+    """A topic, an index and an offset for each partition. OffsetFetch hides that offset, and ListOffsets returns no other."""
     tally: str
     """The path of a counter file that all nodes share. Each matching request appends one byte."""
 
@@ -169,7 +171,7 @@ class FaultInjectingNode(NodeWrapper):
                 self._effects.append(CloseConnection(conn, LOST))
             return
         late_ms = sum(rule.late_ms for rule in rules)
-        alter = partial(request.response_with, errors) if errors else _metadata_change(rules, request)
+        alter = partial(request.response_with, errors) if errors else self._change(rules, request)
         resets = any(rule.resets for rule in rules)
         self._held.append(
             _HeldResponse(connection=conn, gate=gate, response=response, late_ms=late_ms, lost=lost, resets=resets, alter=alter)
@@ -187,6 +189,20 @@ class FaultInjectingNode(NodeWrapper):
                     if not (rule.carried_out or claims_success):
                         withheld.add(key)
         return errors, withheld
+
+    def _change(self, rules: Sequence[FaultRule], request: ClientRequest) -> Callable[[Sequence[Buffer]], bytes] | None:
+        """Returns the function that alters the metadata or the offsets in a response, if a rule asks for that."""
+        from raftkafka.server.injected_metadata import altered_metadata
+        from raftkafka.server.injected_offsets import altered_offsets
+
+        expired = {(topic, index): offset for rule in rules for topic, index, offset in rule.expired_offsets}
+        if expired:
+            return partial(altered_offsets, request, expired=expired, name_of=self._name_of)
+        stale_partitions = [partition for rule in rules for partition in rule.stale_partitions]
+        hidden_topics = {topic for rule in rules for topic in rule.hidden_topics}
+        if stale_partitions or hidden_topics:
+            return partial(altered_metadata, request, stale_partitions=stale_partitions, hidden_topics=hidden_topics)
+        return None
 
     def _name_of(self, key: TopicKey) -> str:
         """Returns the name of a topic, or an empty string for an id that this node does not know."""
@@ -255,17 +271,6 @@ class FaultInjectingNode(NodeWrapper):
         self._broken.discard(conn)
         self._parked.pop(conn, None)
         self.node.connection_closed(conn, now_ms)
-
-
-def _metadata_change(rules: Sequence[FaultRule], request: ClientRequest) -> Callable[[Sequence[Buffer]], bytes] | None:
-    """Returns the function that makes a Metadata response outdated or incomplete, if a rule asks for that."""
-    from raftkafka.server.injected_metadata import altered_metadata
-
-    stale_partitions = [partition for rule in rules for partition in rule.stale_partitions]
-    hidden_topics = {topic for rule in rules for topic in rule.hidden_topics}
-    if not stale_partitions and not hidden_topics:
-        return None
-    return partial(altered_metadata, request, stale_partitions=stale_partitions, hidden_topics=hidden_topics)
 
 
 def _open(gate: ResponseSlot) -> None:

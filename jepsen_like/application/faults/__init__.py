@@ -10,5 +10,6 @@ Read in this order:
 - `schedule`: injects the default faults or the user's plan, and keeps their record.
 - `holds`: the faults that last until the application has recovered. `recovery` waits for that, and `hits` for a request.
 - `instance_faults`: kills, restarts and pauses instances. `aiming` waits for the right moment, which `moments` recognizes.
+  `expiry` lets one start without its offsets.
 - `sessions` and `takeover`: what happens to the partitions of an instance that is down or paused.
 """

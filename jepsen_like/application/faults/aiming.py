@@ -57,6 +57,16 @@ def await_condition(
     return is_met()
 
 
+def rules_for(fault: ActiveFault, instance: Instance, api_keys: Sequence[ApiKey], effect: Mapping[str, object]) -> Conditions:
+    """Returns the rules with which every broker applies an effect to one instance's requests of these APIs."""
+    fields = {**effect, "listeners": [listener_of(instance.number)], "tally": str(counter_file(fault))}
+    rules = {}
+    for api_key in api_keys:
+        rule_id = extra_rule_id(fault, api_key)
+        rules[rule_id] = ResponseRule(nodes=frozenset(fault.nodes.node_ids), fields={"api_key": int(api_key), **fields})
+    return Conditions(rules=rules)
+
+
 class Aim:
     """The aim of one fault at one instance. Each `await_` method returns whether its moment has come.
 
@@ -223,12 +233,6 @@ class Aim:
 
     def _hold_back(self, api_keys: Sequence[ApiKey], effect: Mapping[str, object]) -> Moments:
         """Makes every broker apply an effect to this instance's requests of the given APIs."""
-        fault = self._fault
-        fields = {**effect, "listeners": [listener_of(self._instance.number)], "tally": str(counter_file(fault))}
-        rules = {}
-        for api_key in api_keys:
-            rule_id = extra_rule_id(fault, api_key)
-            rules[rule_id] = ResponseRule(nodes=frozenset(fault.nodes.node_ids), fields={"api_key": int(api_key), **fields})
         began_s = time.time()
-        fault.hold(Conditions(rules=rules))
+        self._fault.hold(rules_for(self._fault, self._instance, api_keys, effect))
         return Moments(instance=self._instance.number, began_s=began_s, since_s=time.time())

@@ -66,6 +66,7 @@ USUAL = {
     "leadership/truncate-and-regrow": Usual(15, 1),
     "leadership/restart-follower": Usual(9, 1),
     "leadership/reassign-follower": Usual(8, 0),
+    "request/offset-reset": Usual(18, 0),
 }
 """The shards take these rows in turn. The trials that most services get come first, sorted by their time, so that the shards are even.
 
@@ -91,6 +92,8 @@ def expected_s(trial: Trial, seen: Observations) -> float:
         match fault.kind:
             case "kill-instance" | "restart-instance":
                 seconds += measured.start_s
+            case "expire-offsets":
+                seconds += measured.start_s + commit_interval_s
             case "kill-instance-in-outage":
                 seconds += measured.start_s + max((fault.amount or 0) / 1000, commit_interval_s)
             case "pause-instance":

@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator, Mapping
 import attrs
 
 from jepsen_like.application import activity, thresholds
+from jepsen_like.application.faults import expiry
 from jepsen_like.application.faults.aiming import Aim, await_condition
 from jepsen_like.application.faults.sessions import session_timeout_s, sessions_of
 from jepsen_like.application.faults.takeover import Takeover
@@ -34,6 +35,7 @@ _HELD_BEFORE_PAUSE_MS = 1_000
 """The connections of the held requests close during the pause, so the zombie sends them again when it resumes."""
 _WAKING_S = 0.5
 """What an instance sends this soon after a pause may have been in its buffers, and does not show that it works."""
+_EXPIRED = "with expired offsets"
 _ZOMBIE = "that resumes after another instance has processed its records"
 
 
@@ -47,6 +49,7 @@ class InstanceFaults:
         self._watch = watch
         self._flow = flow
         self._turn = threading.Lock()
+        self._may_need_old_input = True
 
     @property
     def actions(self) -> Mapping[str, Callable[[ActiveFault], None]]:
@@ -54,6 +57,7 @@ class InstanceFaults:
             "kill-instance": self._kill,
             "kill-instance-in-outage": self._kill_in_outage,
             "restart-instance": self._restart,
+            "expire-offsets": self._expire_offsets,
             "pause-instance": self._pause,
             **{name: self._inject_excusing_exits for name, kind in KINDS.items() if kind.excuses_exits},
         }
@@ -98,6 +102,25 @@ class InstanceFaults:
         with self._victim(fault, "gracefully restart instance {}") as instance:
             instance.stop()
             self._start_again(fault, instance)
+
+    def _expire_offsets(self, fault: ActiveFault) -> None:
+        """Restarts an instance without its offsets. An ordinary restart must first have shown that it does not read its input again."""
+        offsets = expiry.await_final_offsets(fault, self._watch)
+        with self._victim(fault, f"kill instance {{}}, and restart it {_EXPIRED}") as instance:
+            if self._may_need_old_input or not offsets:
+                instance.kill()
+                self._start_again(fault, instance)
+                with self._watch.now() as seen:
+                    self._may_need_old_input = not expiry.has_resumed_at(seen, instance.process, offsets)
+            if self._may_need_old_input:
+                reason = "it did not resume at them" if offsets else "no single group had committed all input"
+                fault.record.missed = _EXPIRED
+                fault.record.deviation = f"with its offsets, because {reason}"
+                fault.record.text = fault.record.text.replace(_EXPIRED, fault.record.deviation)
+                return
+            instance.kill()
+            with expiry.expired(fault, self._watch, instance, offsets):
+                self._start_again(fault, instance)
 
     def _pause(self, fault: ActiveFault) -> None:
         """Pauses an instance, and once more if no other one took over. Offsets in its open transaction can block its successor."""

@@ -92,7 +92,7 @@ APIS: Mapping[int, Api] = {
     ApiKey.SHARE_FETCH: Api(_ALWAYS),
     ApiKey.SHARE_ACKNOWLEDGE: Api(_WITH_RECORDS),
     ApiKey.LIST_OFFSETS: Api(
-        _JOINING,
+        (Situation.OFFSET_RESET, *_JOINING),
         (
             NOT_LEADER,
             Error(ErrorCode.OFFSET_NOT_AVAILABLE, versions=_from(5)),

@@ -33,6 +33,7 @@ class Situation(enum.Enum):
     LAST_RECORD = "at the last inputs before a pause"
     BURST = "in a burst of input"
     START = "during a start"
+    OFFSET_RESET = "during a start without committed offsets"
     REBALANCE = "during a rebalance"
     ELECTION = "after an election"
     RECONNECT = "on new connections"
@@ -45,6 +46,8 @@ class Situation(enum.Enum):
 
     @property
     def load(self) -> Load:
+        if self is Situation.OFFSET_RESET:
+            return Load.IDLE
         return Load.__members__.get(self.name, Load.BUSY)
 
 
@@ -75,7 +78,17 @@ def possible_situations(seen: Observations, options: RoundOptions, rng: Random) 
     if options.may_crash:
         situations[Situation.START] = [step_of("kill-instance", rng, duration_s=DOWN_S)]
         situations[Situation.SHUTDOWN] = [step_of("restart-instance", rng, duration_s=DOWN_S)]
+    if options.may_crash and options.may_change_load and _has_reset_offsets(seen):
+        situations[Situation.OFFSET_RESET] = [step_of("expire-offsets", rng, duration_s=DOWN_S)]
     if protocols := sorted({session.api_key for session in seen.sessions.values()}):
         texts = [f"inject-error all {_REBALANCE_ERRORS[api_key]} times=1" for api_key in protocols]
         situations[Situation.REBALANCE] = [step_of(text, rng, duration_s=HEARTBEAT_TIMEOUT_S) for text in texts]
     return situations
+
+
+def _has_reset_offsets(seen: Observations) -> bool:
+    """Returns whether the application commits its input, and has used ListOffsets when its group had no offsets in it."""
+    inputs = {send.partition for send in seen.inputs}
+    without_offsets = {lookup.partition for lookup in seen.lookups if lookup.group and lookup.offset < 0}
+    listed = {lookup.partition for lookup in seen.lookups if lookup.group is None}
+    return seen.measured.commit_interval_s is not None and bool(inputs & without_offsets & listed)

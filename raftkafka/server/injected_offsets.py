@@ -1,0 +1,48 @@
+"""The responses of a broker on which a group's offsets have expired, together with the records before them (`fault_injection`).
+
+Invariant: whatever its `auto.offset.reset` is, a consumer continues at the offset that it had committed. Nothing is deleted.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+
+from raftkafka.base.disk import Buffer
+from raftkafka.protocol.api_keys import ApiKey
+from raftkafka.protocol.framing import encode_response
+from raftkafka.protocol.messages.list_offsets import ListOffsetsResponse
+from raftkafka.protocol.messages.offset_fetch import OffsetFetchResponse
+from raftkafka.server.injected_errors import ClientRequest, TopicKey
+
+_UNKNOWN = -1
+Offsets = Mapping[tuple[str, int], int]
+
+
+def altered_offsets(request: ClientRequest, served: Sequence[Buffer], *, expired: Offsets, name_of: Callable[[TopicKey], str]) -> bytes:
+    """Returns the node's response to an OffsetFetch or ListOffsets request, with the changes that `FaultRule` describes."""
+    response = request.decoded(served)
+    if request.header.api_key == ApiKey.OFFSET_FETCH:
+        _hide_commits(response, expired, name_of)
+    else:
+        _list_empty_logs(response, expired)
+    return encode_response(request.header, response)
+
+
+def _hide_commits(response: OffsetFetchResponse, expired: Offsets, name_of: Callable[[TopicKey], str]) -> None:
+    old_format = [(topic.name, each) for topic in response.topics for each in topic.partitions]
+    topics = [topic for group in response.groups for topic in group.topics]
+    new_format = [(name_of(topic.name or bytes(topic.topic_id)), each) for topic in topics for each in topic.partitions]
+    for name, partition in old_format + new_format:
+        if partition.committed_offset == expired.get((name, partition.partition_index)):
+            partition.committed_offset = _UNKNOWN
+            partition.committed_leader_epoch = _UNKNOWN
+            partition.metadata = ""
+
+
+def _list_empty_logs(response: ListOffsetsResponse, expired: Offsets) -> None:
+    for topic in response.topics:
+        for partition in topic.partitions:
+            offset = expired.get((topic.name, partition.partition_index))
+            if offset is not None and partition.offset not in (offset, _UNKNOWN):
+                partition.offset = offset
+                partition.leader_epoch = _UNKNOWN  # The epoch of another offset would look like a truncation.

@@ -1,0 +1,73 @@
+"""A start without committed offsets: when a run may inject it, and what real consumers do in it."""
+
+from __future__ import annotations
+
+import shlex
+import sys
+from pathlib import Path
+
+import pytest
+
+from jepsen_like.application.faults.expiry import final_offsets, has_resumed_at, is_resetting
+from tests.jepsen_like.application.build import ORDERS, Run
+from tests.jepsen_like.application.test_cause_runs import TOPICS
+from tests.jepsen_like.application.test_rules import round_of, service
+from tests.jepsen_like.application.test_runs import report_of
+from tests.jepsen_like.chaos.test_runs import chaos
+
+TRIAL = "request/offset-reset"
+
+
+@pytest.mark.parametrize(
+    ("first_offset", "options", "is_planned"),
+    [(-1, {}, True), (0, {}, False), (-1, {"may_crash": False}, False), (-1, {"may_change_load": False}, False)],
+)
+def test_only_a_service_that_has_reset_its_offsets_gets_the_trial(first_offset: int, options: dict, is_planned: bool) -> None:
+    run = service()
+    run.seen.lookups.clear()
+    run.lookup(1, first_offset, group="g")
+    run.lookup(1.1, 0)
+    assert (TRIAL in [trial.name for trial in round_of(run, **options).trials()]) == is_planned
+
+
+def test_offsets_are_final_when_all_input_is_committed() -> None:
+    run = Run()
+    run.feed(1, "abc")
+    run.commit(2, 2)
+    assert final_offsets(run.seen) == {}
+    run.commit(3, 3, is_transactional=True)
+    assert final_offsets(run.seen) == {}
+    run.end_transaction(4, commits=True)
+    assert final_offsets(run.seen) == {ORDERS: 3}
+
+
+@pytest.mark.parametrize(("fetched_offsets", "has_resumed"), [([3], True), ([0, 3], False), ([], False)])
+def test_service_that_reads_its_input_again_keeps_it(fetched_offsets: list[int], has_resumed: bool) -> None:
+    run = Run()
+    run.fetch(1, 0, 3)
+    run.restart(20)
+    for offset in fetched_offsets:
+        run.fetch(22 + offset, offset)
+    assert has_resumed_at(run.seen, run.seen.processes[-1], {ORDERS: 3}) == has_resumed
+
+
+def test_reset_lasts_until_the_partition_is_fetched() -> None:
+    run = Run()
+    run.fetch(1, 3)
+    run.restart(20)
+    run.join(22)
+    run.lookup(23, 3)
+    assert is_resetting(run.seen, run.seen.processes[-1], {ORDERS: 3})
+    run.fetch(24, 3)
+    assert not is_resetting(run.seen, run.seen.processes[-1], {ORDERS: 3})
+
+
+@pytest.mark.slow
+@pytest.mark.cluster
+@pytest.mark.parametrize("policy", ["earliest", pytest.param("latest", marks=pytest.mark.sweep)])
+def test_list_offsets_fails_and_the_consumer_neither_skips_nor_repeats(tmp_path: Path, policy: str) -> None:
+    program = tmp_path / "service.py"
+    program.write_text(Path(__file__).with_name("copy_service.py").read_text().replace("earliest", policy))
+    done = chaos(tmp_path, "--run", shlex.join([sys.executable, str(program)]), *TOPICS, "--guarantee", "exactly-once", "--only", TRIAL)
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert [fault["kind"] for fault in report_of(tmp_path)["faults"] if "ListOffsets" in fault["text"]]

@@ -118,8 +118,11 @@ class Agenda:
         """Lists a trial as not tested. Another job may still run it."""
         self._results[trial.name] = trial.result(TrialOutcome.NOT_TESTED, reason)
 
-    def run(self, trial: Trial) -> TrialResult:
-        """Runs a pending trial, unless something prevents that. Raises `ApplicationEnded`, and the errors of `check_suspicions`."""
+    def run(self, trial: Trial, *, delay_s: float = 0.0) -> TrialResult:
+        """Runs a pending trial, unless something prevents that. Raises `ApplicationEnded`, and the errors of `check_suspicions`.
+
+        `delay_s` is the time for which an earlier outage still excuses an exit. Only a trial that this cluster runs waits for it.
+        """
         if self._check_suspicions is not None and not self._claims.is_claimed(trial.name) and self.why_stopped is None:
             self._check_suspicions()
         if (reason := self.why_stopped) is not None:
@@ -130,9 +133,11 @@ class Agenda:
             self._results[trial.name] = trial.result(TrialOutcome.ELSEWHERE, "another job has taken it")
         elif not self._runner.are_instances_reachable and (trial.has_instance_fault or trial.is_from_plan):
             self.omit(trial, OUT_OF_REACH)
-        elif time.time() + self._estimate_s(trial) + estimates.ending_s(self._watch.course.measured) > self._deadline_s:
+        elif time.time() + delay_s + self._estimate_s(trial) + estimates.ending_s(self._watch.course.measured) > self._deadline_s:
             self.omit(trial, OVER_BUDGET)
         else:
+            if delay_s:
+                self._watch.sleep(delay_s, doing="waiting to see whether the outage makes the application exit")
             self._inject(trial)
         return self._results[trial.name]
 

@@ -155,10 +155,8 @@ class DefaultFaults:
         if trial.is_in_round and (reason := self._reason_to_end_the_round()) is not None:
             agenda.omit(trial, reason)
             return
-        delay_s = delay_between_s(self._previous, trial)
-        if delay_s and trial.is_in_round and not self._application.has_time_limit and agenda.why_stopped is None:
-            self._watch.sleep(delay_s, doing="waiting to see whether the outage makes the application exit")
-        result = agenda.run(trial)
+        may_wait = trial.is_in_round and not self._application.has_time_limit
+        result = agenda.run(trial, delay_s=delay_between_s(self._previous, trial) if may_wait else 0.0)
         if result.began_s is None:
             return
         self._previous = trial

@@ -48,11 +48,15 @@ NAMES = {trial.name for trial in planned()}
 class Cluster:
     """Runs an agenda in virtual time. Each trial takes `slowdown` times its estimate."""
 
-    def __init__(self, claims: Path, *, slowdown: float = 1, stuck_in: str = "", exits_in: str = "", **selection) -> None:
+    def __init__(
+        self, claims: Path, *, slowdown: float = 1, stuck_in: str = "", exits_in: str = "", delay_s: float = 0, **selection
+    ) -> None:
         self.ran, self.printed, self.progress = [], [], []
         self.ending = Ending()
         self.elapsed_s = 0.0
         watch = SimpleNamespace(course=Course(), now=lambda: contextlib.nullcontext(RUN.seen), say=self.printed.append)
+        self.waits_s = []
+        watch.sleep = lambda seconds, **_: self.waits_s.append(seconds)
 
         def run(trial):
             if trial.name == exits_in:
@@ -81,7 +85,7 @@ class Cluster:
             trials = agenda.add(estimates.most_productive_first(planned(), RUN.seen))
             agenda.announce()
             for trial in trials:
-                agenda.run(trial)
+                agenda.run(trial, delay_s=delay_s)
         assert sorted(trial.name for trial in self.ending.trials) == sorted(NAMES)
         self.verdict = working().verdict(self.ending)
 
@@ -190,3 +194,9 @@ def test_trial_fails_only_for_an_error_that_began_in_it(times_s: list[float], ha
     fault = attrs.evolve(RUN.fault, trial=result.name)
     incidents = [Incident(kind=CRASHED, client=None, fault=None, at_s=at_s, example="") for at_s in times_s]
     assert bool(with_errors(result, findings_of(attributed(incidents, [fault]))).errors) is has_failed
+
+
+def test_only_a_trial_that_runs_waits_for_an_earlier_outage(tmp_path: Path) -> None:
+    assert Cluster(tmp_path, delay_s=60, job_count=2).waits_s == [60] * len(NAMES)
+    assert Cluster(tmp_path, delay_s=60, job_count=2).waits_s == [], "the other job has taken all trials"
+    assert Cluster(tmp_path / "short", delay_s=60, budget_s=50).waits_s == []

@@ -160,8 +160,8 @@ class FaultInjectingNode(NodeWrapper):
             self._broken.add(conn)
         for key, index, records in request.batches_of(withheld):
             self._components.replicas.sequence_gaps.add(key, index, records, errors[key])
-        if not is_dropped and len(withheld) < len(request.parts):
-            self.node.frame_received(conn, request.without(withheld) if errors else request.frame, now_ms)
+        if not is_dropped and (frame := request.frame_for_node(errors, withheld)) is not None:
+            self.node.frame_received(conn, frame, now_ms)
         elif request.has_response:
             conn.reserve(api_key=request.header.api_key, now_ms=now_ms).complete([])
         response = conn.slots[-1]
@@ -252,6 +252,7 @@ class FaultInjectingNode(NodeWrapper):
     def _match(self, conn: Connection, frame: memoryview) -> tuple[ClientRequest | None, list[FaultRule]]:
         """Returns a request and the rules that match it. A malformed request matches none, and the node rejects it."""
         from raftkafka.server.injected_errors import ClientRequest
+        from raftkafka.server.injected_share_errors import SHARE_KEYS, ShareRequest
 
         try:
             header, offset = read_request_header(frame)
@@ -264,6 +265,9 @@ class FaultInjectingNode(NodeWrapper):
             request = ClientRequest(header, read_request_body(header, frame, offset), frame)
         except DecodeError:
             return None, []
+        if header.api_key in SHARE_KEYS:
+            request = ShareRequest(header, request.body, frame, self._components.services.share.leader.sessions.of_connection(conn))
+        rules = [rule for rule in rules if rule.error is None or request.can_get(rule.error)]
         names = set(map(self._name_of, request.topics(self._components.replicas.fetch_sessions)))
         return request, [rule for rule in rules if rule.topic is None or rule.topic in names]
 

@@ -62,6 +62,16 @@ class ClientRequest:
         topics = [topic for topic in self.body.topic_data if _key_of(topic) in keys] if self.header.api_key == PRODUCE_KEY else []
         return [(_key_of(topic), each.index, each.records or b"") for topic in topics for each in topic.partition_data]
 
+    def can_get(self, error: ErrorCode) -> bool:
+        """Returns whether the request asks for anything that can fail with this error."""
+        return True
+
+    def frame_for_node(self, errors: Mapping[TopicKey, ErrorCode], withheld: Collection[TopicKey]) -> memoryview | None:
+        """Returns what the node may execute of the request, if anything."""
+        if len(withheld) == len(self.parts):
+            return None
+        return self.without(withheld) if errors else self.frame
+
     def without(self, withheld: Collection[TopicKey]) -> memoryview:
         """Returns the frame that the node gets in place of a request with an injected error."""
         if self.header.api_key == PRODUCE_KEY:

@@ -79,8 +79,15 @@ class FetchReader:
         for topic in response.responses:
             for part in topic.partitions:
                 partition = self._topics.partition_by_id(topic.topic_id, part.partition_index)
+                pending.note_error(part.error_code or part.acknowledge_error_code)
                 for acquired in part.acquired_records:
                     self._add_acquired(pending, partition, acquired, at_s)
+
+    def read_acknowledge_response(self, pending: Pending, response: Any) -> None:
+        """Notes the errors of a ShareAcknowledge response."""
+        for topic in response.responses:
+            for part in topic.partitions:
+                pending.note_error(part.error_code)
 
     def close(self, connection: Connection) -> None:
         """Forgets the fetch session of a connection."""

@@ -233,6 +233,8 @@ class CaptureReader:
                 self._producing.read_response(pending, response)
             case ApiKey.SHARE_FETCH:
                 self._fetching.read_share_response(pending, response, at_s)
+            case ApiKey.SHARE_ACKNOWLEDGE:
+                self._fetching.read_acknowledge_response(pending, response)
             case ApiKey.OFFSET_COMMIT | ApiKey.TXN_OFFSET_COMMIT:
                 self._offsets.read_commit_response(pending, response)
             case ApiKey.LIST_OFFSETS:

@@ -151,7 +151,7 @@ class RequestPlan:
             choices = [lost, *errors]
             # No output waits for a plain commit.
             is_worth_waiting = interval_s <= thresholds.RARE_COMMITS_S and api_key != ApiKey.OFFSET_COMMIT
-            return {choices[turn % len(choices)]: 0} if is_worth_waiting else {}
+            return {choices[turn % len(choices)]: 0} if is_worth_waiting or situation is Situation.START else {}
         choices = [*errors, slow, lost]
         count = FAILURES_AT_WORK if interval_s * SPACING < thresholds.SAMPLE_S else 1
         return {choices[(turn * count + number) % len(choices)]: number * SPACING for number in range(count)}

@@ -14,7 +14,7 @@ from jepsen_like.application.faults.plan_trials import trials_of_plan
 from jepsen_like.application.faults.request_table import APIS
 from jepsen_like.application.faults.role_table import Role
 from jepsen_like.application.faults.rounds import Round
-from jepsen_like.application.faults.situations import RoundOptions
+from jepsen_like.application.faults.situations import RoundOptions, Situation
 from jepsen_like.application.faults.trials import Duration, Load, numbered
 from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import Session
@@ -187,3 +187,8 @@ def test_only_prolonged_failures_excuse_an_exit_and_a_run_without_outages_has_no
 @pytest.mark.parametrize(("seed", "delayed"), [(1, []), (2, ["leadership/flap-leaders"]), (3, ["leadership/flap-leaders"])])
 def test_fault_after_an_outage_waits_until_an_exit_is_an_error_again(seed: int, delayed: list[str]) -> None:
     assert [trial.name for previous, trial in pairwise(round_of(seed=seed).trials()) if delay_between_s(previous, trial)] == delayed
+
+
+def test_default_start_fails_every_request_that_it_may_send() -> None:
+    start = next(trial for trial in round_of().trials() if trial.name == "request/start")
+    assert {api_key_of(cell.row) for cell in start.cells} >= {key for key, api in APIS.items() if Situation.START in api.situations}

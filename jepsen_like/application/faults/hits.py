@@ -54,6 +54,8 @@ class Hits:
                 if now_s >= end_s or is_used_up(fault):
                     fault.ending.set()
 
+        if len(waiting) < len(faults):
+            return  # Work does not show a recovery yet. It may come from a process that is about to be killed.
         api_keys = {api_key_of(fault.spec.requests.api) for fault in waiting}
         with self._watch.now() as seen:
             if any(now_s < due_in_start_s(seen, api_key, since_s=self._began_s) for api_key in api_keys):

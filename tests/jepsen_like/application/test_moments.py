@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
+import contextlib
+from unittest.mock import Mock
+
 import pytest
+import time_machine
 
 from jepsen_like.application.activity import is_at_work
-from jepsen_like.application.faults.hits import due_in_start_s, may_still_come
+from jepsen_like.application.faults.hits import Hits, due_in_start_s, may_still_come
 from jepsen_like.application.faults.moments import COMMIT_KEYS, Moments
 from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import MemberAction, Process
 from raftkafka.base.errors import ErrorCode
+from raftkafka.faults.kinds import KINDS
+from raftkafka.faults.parser import parse_fault
 from raftkafka.protocol.api_keys import ApiKey
 from tests.jepsen_like.application.build import INVOICES, Run
 
@@ -102,3 +108,19 @@ def test_backlog_consists_of_the_uncommitted_records_that_the_instance_has_fetch
     run.fetch(1, 0, 9)
     run.commit(2, committed)
     assert Moments(instance=instance, began_s=3, since_s=3).holds_uncommitted_records(run.seen) is expected
+
+
+def test_work_before_a_slow_kill_does_not_end_the_faults_of_the_start(monkeypatch: pytest.MonkeyPatch) -> None:
+    run = Run()
+    run.send(25, "a")  # The poll began at 20 s, and then got no CPU time.
+    error = Mock(kind=KINDS["inject-error"])
+    error.spec = parse_fault("inject-error all api=JoinGroup")
+    schedule = Mock(step_count=0, active=[error, Mock(kind=KINDS["kill-instance"])])
+    monkeypatch.setattr("jepsen_like.application.faults.hits.affected_count", lambda _: 0)
+    with time_machine.travel(20, tick=False):
+        hits = Hits([], schedule, Mock(now=lambda: contextlib.nullcontext(run.seen)), on_effect=Mock())
+        hits.poll()
+        error.ending.set.assert_not_called()
+        schedule.active = [error]
+        hits.poll()
+        error.ending.set.assert_called()

@@ -76,7 +76,7 @@ class FaultRule:
     hidden_topics: Sequence[str] = ()
     """The topics that do not exist according to Metadata responses."""
     expired_offsets: Sequence[Sequence[Any]] = ()
-    """A topic, an index and an offset for each partition. OffsetFetch hides that offset, and ListOffsets returns no other."""
+    """Each is a topic, an index and an offset. OffsetFetch hides that offset, ListOffsets returns it, and Fetch rejects older ones."""
     tally: str
     """The path of a counter file that all nodes share. Each matching request appends one byte."""
 

@@ -35,21 +35,20 @@ _HELD_BEFORE_PAUSE_MS = 1_000
 """The connections of the held requests close during the pause, so the zombie sends them again when it resumes."""
 _WAKING_S = 0.5
 """What an instance sends this soon after a pause may have been in its buffers, and does not show that it works."""
-_EXPIRED = "with expired offsets"
 _ZOMBIE = "that resumes after another instance has processed its records"
 
 
 class InstanceFaults:
     """The actions of these faults for the injector. They run one at a time."""
 
-    def __init__(self, instances: Instances, watch: Watch, flow: Flow | None) -> None:
+    def __init__(self, instances: Instances, watch: Watch, flow: Flow | None, *, max_outage_s: float | None = None) -> None:
         self.control_failures: list[str] = []
         """Sentences about the user's commands that have failed to kill, stop, pause or resume an instance."""
         self._instances = instances
         self._watch = watch
         self._flow = flow
         self._turn = threading.Lock()
-        self._may_need_old_input = True
+        self._expiry = expiry.Expiry(watch, flow, max_outage_s=max_outage_s)
 
     @property
     def actions(self) -> Mapping[str, Callable[[ActiveFault], None]]:
@@ -57,7 +56,7 @@ class InstanceFaults:
             "kill-instance": self._kill,
             "kill-instance-in-outage": self._kill_in_outage,
             "restart-instance": self._restart,
-            "expire-offsets": self._expire_offsets,
+            expiry.KIND: self._expire_offsets,
             "pause-instance": self._pause,
             **{name: self._inject_excusing_exits for name, kind in KINDS.items() if kind.excuses_exits},
         }
@@ -104,22 +103,19 @@ class InstanceFaults:
             self._start_again(fault, instance)
 
     def _expire_offsets(self, fault: ActiveFault) -> None:
-        """Restarts an instance without its offsets. An ordinary restart must first have shown that it does not read its input again."""
-        offsets = expiry.await_final_offsets(fault, self._watch)
-        with self._victim(fault, f"kill instance {{}}, and restart it {_EXPIRED}") as instance:
-            if self._may_need_old_input or not offsets:
+        """Restarts an instance without its offsets. The first such fault of a run only finds out whether that is safe."""
+        offsets = self._expiry.await_final_offsets(fault)
+        if self._expiry.needs_old_input is None:
+            fault.record.is_preparation = True
+            with self._victim(fault, "kill instance {}, to see whether it resumes at its committed offsets") as instance:
                 instance.kill()
                 self._start_again(fault, instance)
                 with self._watch.now() as seen:
-                    self._may_need_old_input = not expiry.has_resumed_at(seen, instance.process, offsets)
-            if self._may_need_old_input:
-                reason = "it did not resume at them" if offsets else "no single group had committed all input"
-                fault.record.missed = _EXPIRED
-                fault.record.deviation = f"with its offsets, because {reason}"
-                fault.record.text = fault.record.text.replace(_EXPIRED, fault.record.deviation)
-                return
+                    self._expiry.needs_old_input = not expiry.has_resumed_at(seen, instance.process, offsets)
+            return
+        with self._victim(fault, "kill instance {}, and restart it with expired offsets") as instance:
             instance.kill()
-            with expiry.expired(fault, self._watch, instance, offsets):
+            with self._expiry.hiding(fault, instance, offsets):
                 self._start_again(fault, instance)
 
     def _pause(self, fault: ActiveFault) -> None:

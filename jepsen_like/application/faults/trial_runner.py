@@ -17,6 +17,7 @@ from jepsen_like.application.checks.evidence import clients_stalled_by
 from jepsen_like.application.checks.recoveries import Recovery
 from jepsen_like.application.checks.recovery_state import Obstacle, Unmeasured, Wait
 from jepsen_like.application.checks.stalls import measure_stalls
+from jepsen_like.application.faults import expiry
 from jepsen_like.application.faults.followers import serving_follower
 from jepsen_like.application.faults.holds import Holds
 from jepsen_like.application.faults.instance_plan import DOWN_S
@@ -172,6 +173,7 @@ class TrialRunner:
     def _inject(self, trial: Trial) -> Recovery | Unmeasured | None:
         """Injects the faults until they are over. If they last until the application works, it returns the result of that wait."""
         self._schedule.attempts.append((time.time(), trial))
+        self._prepare_expiry(trial)
         match trial.duration:
             case Duration.FIXED:
                 self._loads.meet_fault()
@@ -185,6 +187,12 @@ class TrialRunner:
             case Duration.UNTIL_ADAPTED:
                 return self._holds.keep_until_adapted(trial.steps[0], functools.partial(self._measure, trial), meanwhile=trial.meanwhile)
         return None
+
+    def _prepare_expiry(self, trial: Trial) -> None:
+        """Injects a run's first `expire-offsets` alone. It is an ordinary restart, which must not use up the trial's other faults."""
+        steps = [step for step in (*trial.steps, *trial.meanwhile) if step.fault.kind == expiry.KIND]
+        if steps and not any(fault.kind == expiry.KIND for fault in self._watch.course.faults):
+            self._schedule.follow([attrs.evolve(steps[0], at_s=0.0)])
 
     def _measure(self, trial: Trial, fault_s: float, absent_nodes: Collection[int]) -> Recovery | Unmeasured:
         """Waits for the application. The result is stored at once, because the application may exit when a broker returns."""
@@ -263,6 +271,7 @@ class TrialRunner:
 
 def has_landed(seen: Observations, trial: Trial, faults: Sequence[FaultSpan]) -> bool:
     """Whether one of a trial's faults came at its moment, and hit a working client."""
+    faults = [fault for fault in faults if not fault.is_preparation]
     needed_count = sum(map(must_come_at_its_moment, (*trial.steps, *trial.meanwhile)))
     if trial.is_from_plan and sum(not fault.missed for fault in faults) < needed_count:
         return False

@@ -84,6 +84,10 @@ class Pacer:
         if self._resumed_s < math.inf:
             self._feeder.set_pace(share * self.records_per_s, limit=self._limit)
 
+    @property
+    def is_paused(self) -> bool:
+        return self._resumed_s == math.inf
+
     def pause(self) -> None:
         """Stops the steady input until `resume`. The feeder still sends bursts."""
         self._resumed_s = math.inf

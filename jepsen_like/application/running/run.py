@@ -324,7 +324,7 @@ class _Run:
             faults_s = expected_duration_s(application, self._options, measured)
             self._flow.pacer.begin_faults(usual_delay_s=measured.output_delay_s or 0.0, faults_s=faults_s)
             self._flow.feeder.begin_bad_input()
-        instance_faults = InstanceFaults(self._instances, self._watch, self._flow)
+        instance_faults = InstanceFaults(self._instances, self._watch, self._flow, max_outage_s=self.criteria.max_outage_s)
         schedule = FaultSchedule(self.cluster, instance_faults.actions, self._watch)
         suspicions = Suspicions(self._watch, self._flow, schedule, self.criteria)
         self._watch.on_poll.append(suspicions.look_if_due)

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from jepsen_like.application.faults.expiry import final_offsets, has_resumed_at, is_resetting
+from jepsen_like.application.faults.expiry import final_offsets, has_resumed_at, resetting_partitions
 from tests.jepsen_like.application.build import ORDERS, Run
 from tests.jepsen_like.application.test_cause_runs import TOPICS
 from tests.jepsen_like.application.test_rules import round_of, service
@@ -56,18 +56,43 @@ def test_reset_lasts_until_the_partition_is_fetched() -> None:
     run.fetch(1, 3)
     run.restart(20)
     run.join(22)
+    run.fetch(22.5, 0)
     run.lookup(23, 3)
-    assert is_resetting(run.seen, run.seen.processes[-1], {ORDERS: 3})
+    assert resetting_partitions(run.seen, run.seen.processes[-1], {ORDERS: 3})
     run.fetch(24, 3)
-    assert not is_resetting(run.seen, run.seen.processes[-1], {ORDERS: 3})
+    assert not resetting_partitions(run.seen, run.seen.processes[-1], {ORDERS: 3})
+
+
+def test_expired_offsets_do_not_make_a_later_seek_a_redelivery() -> None:
+    run = Run()
+    run.feed(0.5, "abcdef")
+    run.join(1)
+    run.fetch(2, 0, 3)
+    run.commit(3, 3)
+    run.join(22, generation=2)
+    run.fetch(40, 3, 6)
+    run.fetch(41, 4, 6)
+    assert "redelivered-after-rebalance" not in run.found()
+
+
+FROM_ZERO = "lambda _, own: consumer.assign([type(p)(p.topic, p.partition, max(p.offset, 0)) for p in consumer.committed(own)])"
+CHANGES = {
+    "latest": ("earliest", "latest"),
+    "from-zero": (
+        'consumer.subscribe(["orders"])',
+        f'consumer.subscribe(["orders"], on_assign={FROM_ZERO})',
+    ),
+}
 
 
 @pytest.mark.slow
 @pytest.mark.cluster
-@pytest.mark.parametrize("policy", ["earliest", pytest.param("latest", marks=pytest.mark.sweep)])
-def test_list_offsets_fails_and_the_consumer_neither_skips_nor_repeats(tmp_path: Path, policy: str) -> None:
+@pytest.mark.parametrize("change", ["from-zero", pytest.param("latest", marks=pytest.mark.sweep)])
+def test_list_offsets_fails_and_the_consumer_neither_skips_nor_repeats(tmp_path: Path, change: str) -> None:
     program = tmp_path / "service.py"
-    program.write_text(Path(__file__).with_name("copy_service.py").read_text().replace("earliest", policy))
-    done = chaos(tmp_path, "--run", shlex.join([sys.executable, str(program)]), *TOPICS, "--guarantee", "exactly-once", "--only", TRIAL)
+    program.write_text(Path(__file__).with_name("copy_service.py").read_text().replace(*CHANGES[change]))
+    plan = tmp_path / "plan"
+    plan.write_text("trial until-hit load=idle\n0 ms +0 inject-error all api=ListOffsets times=1\n0 ms +500 expire-offsets\n")
+    done = chaos(tmp_path, "--run", shlex.join([sys.executable, str(program)]), *TOPICS, "--guarantee", "exactly-once", "--plan", str(plan))
     assert done.returncode == 0, done.stdout + done.stderr
     assert [fault["kind"] for fault in report_of(tmp_path)["faults"] if "ListOffsets" in fault["text"]]

@@ -29,7 +29,9 @@ def redeliveries(seen: Observations, history: GroupHistory, rebalances_s: Sequen
         if after.start_offset >= before.end_offset:
             continue
         resume = _last_resume(history, after.at_s)
-        if resume.offset not in (_NOTHING_COMMITTED, after.start_offset) or _was_set_by_a_tool(history.commits, resume):
+        has_committed = any(commit.is_accepted and commit.at_s < resume.at_s for commit in history.commits)
+        is_new_group = resume.offset == _NOTHING_COMMITTED and not has_committed
+        if not (is_new_group or resume.offset == after.start_offset) or _was_set_by_a_tool(history.commits, resume):
             continue
         # A fetch that was in flight during the rebalance may complete after it, so the rebalance may precede `before` too.
         earliest_s = deliveries[index - 2].at_s if index > 1 else began_s

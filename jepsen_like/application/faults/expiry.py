@@ -41,11 +41,13 @@ def final_offsets(seen: Observations) -> dict[Partition, int]:
     return offsets if is_complete else {}
 
 
-def has_resumed_at(seen: Observations, process: Process, offsets: Mapping[Partition, int]) -> bool:
-    """Returns whether a process has fetched its input, and only from these offsets on. A service may rebuild its state from older ones."""
+def reads_old_input(seen: Observations, process: Process, offsets: Mapping[Partition, int]) -> bool | None:
+    """Returns whether a process has fetched input before these offsets, as it may to rebuild a state, or None if it has fetched none."""
     positions = activity.of_instance(seen, process.instance, activity.since(seen.positions, process.at_s))
     in_input = [position for position in positions if position.partition in offsets]
-    return bool(in_input) and all(position.offset >= offsets[position.partition] for position in in_input)
+    if not in_input:
+        return None
+    return any(position.offset < offsets[position.partition] for position in in_input)
 
 
 def resetting_partitions(seen: Observations, process: Process, offsets: Mapping[Partition, int]) -> set[Partition]:
@@ -69,7 +71,7 @@ class Expiry:
 
     def __init__(self, watch: Watch, flow: Flow | None, *, max_outage_s: float | None) -> None:
         self.needs_old_input: bool | None = None
-        """Whether the application reads its input again in an ordinary restart, or None until the run has tried that."""
+        """Whether the application reads its input again in an ordinary restart, or None until a restart has shown that."""
         self._watch = watch
         self._flow = flow
         self._limit_s = thresholds.RECOVERY_LIMIT_S if max_outage_s is None else max_outage_s

@@ -103,7 +103,7 @@ class InstanceFaults:
             self._start_again(fault, instance)
 
     def _expire_offsets(self, fault: ActiveFault) -> None:
-        """Restarts an instance without its offsets. The first such fault of a run only finds out whether that is safe."""
+        """Restarts an instance without its offsets. Until the run knows that this is safe, the restart is an ordinary one."""
         offsets = self._expiry.await_final_offsets(fault)
         if self._expiry.needs_old_input is None:
             fault.record.is_preparation = True
@@ -111,7 +111,7 @@ class InstanceFaults:
                 instance.kill()
                 self._start_again(fault, instance)
                 with self._watch.now() as seen:
-                    self._expiry.needs_old_input = not expiry.has_resumed_at(seen, instance.process, offsets)
+                    self._expiry.needs_old_input = expiry.reads_old_input(seen, instance.process, offsets)
             return
         with self._victim(fault, "kill instance {}, and restart it with expired offsets") as instance:
             instance.kill()

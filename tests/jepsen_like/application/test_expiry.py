@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from jepsen_like.application.faults.expiry import final_offsets, has_resumed_at, resetting_partitions
+from jepsen_like.application.faults.expiry import final_offsets, reads_old_input, resetting_partitions
 from tests.jepsen_like.application.build import ORDERS, Run
 from tests.jepsen_like.application.test_cause_runs import TOPICS
 from tests.jepsen_like.application.test_rules import round_of, service
@@ -41,14 +41,14 @@ def test_offsets_are_final_when_all_input_is_committed() -> None:
     assert final_offsets(run.seen) == {ORDERS: 3}
 
 
-@pytest.mark.parametrize(("fetched_offsets", "has_resumed"), [([3], True), ([0, 3], False), ([], False)])
-def test_service_that_reads_its_input_again_keeps_it(fetched_offsets: list[int], has_resumed: bool) -> None:
+@pytest.mark.parametrize(("fetched_offsets", "expected"), [([3], False), ([0, 3], True), ([], None)])
+def test_service_that_reads_its_input_again_keeps_it(fetched_offsets: list[int], expected: bool | None) -> None:
     run = Run()
     run.fetch(1, 0, 3)
     run.restart(20)
     for offset in fetched_offsets:
         run.fetch(22 + offset, offset)
-    assert has_resumed_at(run.seen, run.seen.processes[-1], {ORDERS: 3}) == has_resumed
+    assert reads_old_input(run.seen, run.seen.processes[-1], {ORDERS: 3}) == expected
 
 
 def test_reset_lasts_until_the_partition_is_fetched() -> None:

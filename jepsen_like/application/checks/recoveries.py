@@ -38,6 +38,8 @@ class Recovery:
     """Whether `--max-outage` limited the wait."""
     is_in_pause: bool = False
     """Whether the input was paused."""
+    is_fault_held: bool = False
+    """Whether the fault stayed in effect until a stall's wait had ended."""
     after_return_s: float | None = None
     """If the application did not resume while the fault lasted, how long it needed after its end. Infinity means not soon."""
     return_took_s: float = 0.0
@@ -74,7 +76,7 @@ def check_recoveries(seen: Observations, recoveries: Sequence[Recovery]) -> Iter
         if recovery.after_return_s is not None:
             end = f"{nodes_text(recovery.absent_nodes)} had returned" if recovery.absent_nodes else "the fault had ended"
             if recovery.is_in_pause:
-                end = f"{end} and the input had continued" if recovery.absent_nodes else "the input had continued"
+                end = f"{end} and the input had continued" if recovery.is_fault_held else "the input had continued"
             if recovery.after_return_s == math.inf:
                 example += f" The application was still stalled {SLOW_NOTICE_S:.0f} s after {end}."
             elif recovery.return_took_s > SLOW_NOTICE_S:

@@ -128,7 +128,7 @@ class TrialRunner:
             if not faults:
                 return None
             if isinstance(during, Recovery) and not during.has_resumed:
-                return self._stalled(trial, self._with_time_after_return(during))
+                return self._stalled(trial, self._with_time_after_return(attrs.evolve(during, is_fault_held=True)))
             # Of overlapping faults, the recovery belongs to the fault of the brokers that ended last.
             last_fault = max(faults, key=lambda fault: (fault.instance is None, fault.until_s))
             after = self._measure(trial, last_fault.at_s, ())

@@ -224,3 +224,10 @@ def test_stall_names_a_failed_request_that_was_not_retried(failed_s: float, retr
     run.request(retried_s, ApiKey.OFFSET_FETCH)
     [incident] = check_recoveries(run.seen, [stall])
     assert ("the OffsetFetch request of app got the retriable error NOT_COORDINATOR" in incident.example) == is_named
+
+
+@pytest.mark.parametrize("is_fault_held", [True, False])
+def test_stall_in_a_pause_names_everything_that_changed_before_it_ended(is_fault_held: bool) -> None:
+    stall = attrs.evolve(state_after(PAST_THE_LIMIT_S, silent()), after_return_s=0.3, is_in_pause=True, is_fault_held=is_fault_held)
+    [incident] = check_recoveries(silent().seen, [stall])
+    assert ("the fault had ended and the input had continued" in incident.example) == is_fault_held

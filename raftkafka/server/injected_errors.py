@@ -48,19 +48,19 @@ class ClientRequest:
     def parts(self) -> set[TopicKey]:
         """The parts that can get an error separately: the topics that a Produce or Fetch request lists, or else `WHOLE`."""
         key = self.header.api_key
-        return set(map(_key_of, self.body.topic_data if key == PRODUCE_KEY else self.body.topics if key == FETCH_KEY else ())) or {WHOLE}
+        return set(map(key_of, self.body.topic_data if key == PRODUCE_KEY else self.body.topics if key == FETCH_KEY else ())) or {WHOLE}
 
     def topics(self, sessions: FetchSessions) -> set[TopicKey]:
         """Returns `parts`, and the topics that an incremental fetch leaves in its session."""
         if not self.is_incremental_fetch:
             return self.parts
-        forgotten = {(_key_of(topic), index) for topic in self.body.forgotten_topics_data for index in topic.partitions}
+        forgotten = {(key_of(topic), index) for topic in self.body.forgotten_topics_data for index in topic.partitions}
         return self.parts | {key for key, index in sessions.partitions_of(self.body.session_id) if key and (key, index) not in forgotten}
 
     def batches_of(self, keys: Collection[TopicKey]) -> list[tuple[TopicKey, int, Buffer]]:
         """Returns the topic, the partition and the records of each batch that the request produces to these topics."""
-        topics = [topic for topic in self.body.topic_data if _key_of(topic) in keys] if self.header.api_key == PRODUCE_KEY else []
-        return [(_key_of(topic), each.index, each.records or b"") for topic in topics for each in topic.partition_data]
+        topics = [topic for topic in self.body.topic_data if key_of(topic) in keys] if self.header.api_key == PRODUCE_KEY else []
+        return [(key_of(topic), each.index, each.records or b"") for topic in topics for each in topic.partition_data]
 
     def can_get(self, error: ErrorCode) -> bool:
         """Returns whether the request asks for anything that can fail with this error."""
@@ -75,9 +75,9 @@ class ClientRequest:
     def without(self, withheld: Collection[TopicKey]) -> memoryview:
         """Returns the frame that the node gets in place of a request with an injected error."""
         if self.header.api_key == PRODUCE_KEY:
-            rest = attrs.evolve(self.body, topic_data=[topic for topic in self.body.topic_data if _key_of(topic) not in withheld])
+            rest = attrs.evolve(self.body, topic_data=[topic for topic in self.body.topic_data if key_of(topic) not in withheld])
         elif self.header.api_key == FETCH_KEY:
-            topics = [topic for topic in self.body.topics if _key_of(topic) not in withheld]
+            topics = [topic for topic in self.body.topics if key_of(topic) not in withheld]
             rest = attrs.evolve(self.body, topics=topics, session_epoch=FINAL_EPOCH, max_wait_ms=0)
         else:
             return self.frame
@@ -102,22 +102,22 @@ class ClientRequest:
         response = self.decoded(served) if served else APIS[key].response()
         rejected: list[Any]
         if key == PRODUCE_KEY:
-            rejected = [_produce_error(each, errors[_key_of(each)], response) for each in self.body.topic_data if _key_of(each) in errors]
+            rejected = [_produce_error(each, errors[key_of(each)], response) for each in self.body.topic_data if key_of(each) in errors]
         else:
-            rejected = [_fetch_error(each, errors[_key_of(each)]) for each in self.body.topics if _key_of(each) in errors]
-        response.responses = [each for each in response.responses if _key_of(each) not in errors] + rejected
+            rejected = [_fetch_error(each, errors[key_of(each)]) for each in self.body.topics if key_of(each) in errors]
+        response.responses = [each for each in response.responses if key_of(each) not in errors] + rejected
         return encode_response(self.header, response)
 
 
-def _key_of(topic: Any) -> TopicKey:
-    """Returns the key of a topic's entry in a Produce or Fetch message."""
+def key_of(topic: Any) -> TopicKey:
+    """Returns the key of a topic's entry in a request or a response."""
     return getattr(topic, "name", "") or getattr(topic, "topic", "") or bytes(topic.topic_id)
 
 
 def _produce_error(topic: produce.TopicProduceData, code: ErrorCode, served: produce.ProduceResponse) -> produce.TopicProduceResponse:
     results = [produce.PartitionProduceResponse(index=each.index, error_code=code, base_offset=-1) for each in topic.partition_data]
     if code is ErrorCode.DUPLICATE_SEQUENCE_NUMBER:  # Clients take it as success, so it must not hide a failure.
-        real = [each for entry in served.responses if _key_of(entry) == _key_of(topic) for each in entry.partition_responses]
+        real = [each for entry in served.responses if key_of(entry) == key_of(topic) for each in entry.partition_responses]
         failures = {each.index: each for each in real if each.error_code}
         results = [failures.get(each.index, each) for each in results]
     return produce.TopicProduceResponse(name=topic.name, topic_id=topic.topic_id, partition_responses=results)

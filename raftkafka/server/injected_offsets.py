@@ -14,7 +14,7 @@ from raftkafka.protocol.framing import encode_response
 from raftkafka.protocol.messages.fetch import FetchRequest, FetchResponse, PartitionData
 from raftkafka.protocol.messages.list_offsets import ListOffsetsResponse
 from raftkafka.protocol.messages.offset_fetch import OffsetFetchResponse
-from raftkafka.server.injected_errors import ClientRequest, TopicKey
+from raftkafka.server.injected_errors import ClientRequest, TopicKey, key_of
 
 _UNKNOWN = -1
 Offsets = Mapping[tuple[str, int], int]
@@ -35,7 +35,7 @@ def altered_offsets(request: ClientRequest, served: Sequence[Buffer], *, expired
 def _hide_commits(response: OffsetFetchResponse, expired: Offsets, name_of: Callable[[TopicKey], str]) -> None:
     old_format = [(topic.name, each) for topic in response.topics for each in topic.partitions]
     topics = [topic for group in response.groups for topic in group.topics]
-    new_format = [(name_of(topic.name or bytes(topic.topic_id)), each) for topic in topics for each in topic.partitions]
+    new_format = [(name_of(key_of(topic)), each) for topic in topics for each in topic.partitions]
     for name, partition in old_format + new_format:
         if partition.committed_offset == expired.get((name, partition.partition_index)):
             partition.committed_offset = _UNKNOWN
@@ -55,12 +55,12 @@ def _list_empty_logs(response: ListOffsetsResponse, expired: Offsets) -> None:
 def _reject_old_offsets(request: FetchRequest, response: FetchResponse, expired: Offsets, name_of: Callable[[TopicKey], str]) -> None:
     out_of_range = set()
     for requested in request.topics:
-        name = name_of(requested.topic or bytes(requested.topic_id))
+        name = name_of(key_of(requested))
         for partition in requested.partitions:
             if partition.fetch_offset < expired.get((name, partition.partition), 0):
                 out_of_range.add((name, partition.partition))
     for topic in response.responses:
-        name = name_of(topic.topic or bytes(topic.topic_id))
+        name = name_of(key_of(topic))
         for position, result in enumerate(topic.partitions):
             if (name, result.partition_index) in out_of_range and not result.error_code:
                 topic.partitions[position] = PartitionData(

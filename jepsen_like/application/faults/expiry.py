@@ -36,8 +36,7 @@ def final_offsets(seen: Observations) -> dict[Partition, int]:
     if len({commit.group for commit in commits}) != 1:
         return {}
     offsets = {commit.partition: commit.offset for commit in commits}
-    last_batches = [sends[-1] for partition, sends in logs.stored.items() if partition in offsets]
-    is_complete = all(offsets[send.partition] >= (send.offset or 0) + send.header.record_count for send in last_batches)
+    is_complete = all(offset >= logs.offsets(partition).end_offset for partition, offset in offsets.items())
     return offsets if is_complete else {}
 
 

@@ -4,15 +4,37 @@ Both are Protobuf messages, and the headers of a record give its type and its te
 """
 
 import logging
+import math
 import os
 import signal
 import threading
+import time
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer
 from google.protobuf.message import DecodeError
 from shop_pb2 import Invoice, OrderPlaced
 
 MISTAKE = os.environ.get("MISTAKE") == "1"
+JOIN_TIMEOUT_S = 60
+
+
+class JoinTimer:
+    """Notices a consumer that cannot join its group, so that the service replaces it.
+
+    librdkafka can keep the old address of a coordinator that has returned at a new one.
+    """
+
+    def __init__(self) -> None:
+        self.start()
+
+    def start(self, *_: object) -> None:
+        self._deadline = time.monotonic() + JOIN_TIMEOUT_S
+
+    def stop(self, *_: object) -> None:
+        self._deadline = math.inf
+
+    def has_expired(self) -> bool:
+        return time.monotonic() > self._deadline
 
 
 def invoice_for(record: Message) -> Invoice | None:
@@ -72,9 +94,8 @@ def store_offsets(consumer: Consumer, records: list[Message]) -> None:
             )
 
 
-def main() -> None:
-    stopping = threading.Event()
-    signal.signal(signal.SIGTERM, lambda *_: stopping.set())
+def write_invoices(stopping: threading.Event) -> None:
+    """Writes invoices until the service stops, or the consumer cannot join."""
     common = {
         "bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"],
         "client.id": "invoicing",
@@ -91,8 +112,9 @@ def main() -> None:
         # it.
         consumer_config["enable.auto.offset.store"] = False
     consumer = Consumer(consumer_config)
-    consumer.subscribe(["orders"])
-    while not stopping.is_set():
+    timer = JoinTimer()
+    consumer.subscribe(["orders"], on_assign=timer.stop, on_revoke=timer.start)
+    while not stopping.is_set() and not timer.has_expired():
         records = poll_records(consumer)
         for record in records:
             invoice = invoice_for(record)
@@ -110,6 +132,13 @@ def main() -> None:
         if not MISTAKE:
             store_offsets(consumer, records)
     consumer.close()
+
+
+def main() -> None:
+    stopping = threading.Event()
+    signal.signal(signal.SIGTERM, lambda *_: stopping.set())
+    while not stopping.is_set():
+        write_invoices(stopping)
 
 
 if __name__ == "__main__":

@@ -1,14 +1,36 @@
 """Reads orders from Kafka, and stores one charge for each in an SQLite database."""
 
 import json
+import math
 import os
 import signal
 import sqlite3
 import threading
+import time
 
 from confluent_kafka import Consumer, KafkaError
 
 MISTAKE = os.environ.get("MISTAKE") == "1"
+JOIN_TIMEOUT_S = 60
+
+
+class JoinTimer:
+    """Notices a consumer that cannot join its group, so that the service replaces it.
+
+    librdkafka can keep the old address of a coordinator that has returned at a new one.
+    """
+
+    def __init__(self) -> None:
+        self.start()
+
+    def start(self, *_: object) -> None:
+        self._deadline = time.monotonic() + JOIN_TIMEOUT_S
+
+    def stop(self, *_: object) -> None:
+        self._deadline = math.inf
+
+    def has_expired(self) -> bool:
+        return time.monotonic() > self._deadline
 
 
 def open_database() -> sqlite3.Connection:
@@ -41,9 +63,8 @@ def read_orders(consumer: Consumer) -> list:
     return messages
 
 
-def main() -> None:
-    stopping = threading.Event()
-    signal.signal(signal.SIGTERM, lambda *_: stopping.set())
+def charge_orders(stopping: threading.Event) -> None:
+    """Charges orders until the service stops, or the consumer cannot join."""
     database = open_database()
     consumer = Consumer(
         {
@@ -58,8 +79,9 @@ def main() -> None:
             "reconnect.backoff.max.ms": 1000,
         }
     )
-    consumer.subscribe(["orders"])
-    while not stopping.is_set():
+    timer = JoinTimer()
+    consumer.subscribe(["orders"], on_assign=timer.stop, on_revoke=timer.start)
+    while not stopping.is_set() and not timer.has_expired():
         messages = read_orders(consumer)
         orders = [json.loads(message.value()) for message in messages]
         with database:
@@ -72,6 +94,14 @@ def main() -> None:
         for message in messages:
             consumer.store_offsets(message)
     consumer.close()
+    database.close()
+
+
+def main() -> None:
+    stopping = threading.Event()
+    signal.signal(signal.SIGTERM, lambda *_: stopping.set())
+    while not stopping.is_set():
+        charge_orders(stopping)
 
 
 if __name__ == "__main__":

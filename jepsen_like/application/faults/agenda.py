@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import contextlib
 import math
-import statistics
 import time
 from collections.abc import Callable, Iterator, Sequence
 
@@ -26,7 +25,6 @@ from jepsen_like.application.verdict import Ending, Omission, Reason
 
 OVER_BUDGET = "--budget left too little time"
 FAILED_FAST = "--fail-fast ended the run"
-_RECENT_TRIALS = 15
 _SHOWN_IN_MINUTES_S = 115
 
 
@@ -62,8 +60,7 @@ class Agenda:
         self._results: dict[str, TrialResult] = {}
         self._expected_s: dict[str, float] = {}
         """The estimate for each selected trial of this shard."""
-        self._slowdowns = [1.0, 1.0]
-        """How many times longer than its estimate each trial took. The first values keep a single trial from deciding the median."""
+        self._slowdowns = estimates.Slowdowns()
 
     @property
     def pending(self) -> list[Trial]:
@@ -168,7 +165,7 @@ class Agenda:
         self._note(f"{position}: {trial.name}")
         result = attrs.evolve(self._runner.run(trial), began_s=began_s, duration_s=time.time() - began_s)
         self._results[trial.name] = result
-        self._slowdowns.append(result.duration_s / self._expected_s[trial.name])
+        self._slowdowns.add(trial, result.duration_s / self._expected_s[trial.name])
         self._note(f"{trial.name}: {result.text}")
         if result.outcome is TrialOutcome.FAILED and self._application.fails_fast:
             self._claims.stop()
@@ -178,7 +175,7 @@ class Agenda:
         return [trial for trial in self.trials if trial.name in names]
 
     def _estimate_s(self, *trials: Trial) -> float:
-        return sum(self._expected_s[trial.name] for trial in trials) * statistics.median(self._slowdowns[-_RECENT_TRIALS:])
+        return sum(self._expected_s[trial.name] * self._slowdowns.expected_for(trial) for trial in trials)
 
     def _remaining_s(self, current: Trial, began_s: float) -> float:
         """Returns how long the run will probably still take."""

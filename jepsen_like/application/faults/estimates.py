@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import statistics
 import zlib
 from collections.abc import Iterable
 from typing import NamedTuple
@@ -76,6 +77,29 @@ _OVERHEAD_S = 4.0
 """What any other trial takes in addition to the durations of its faults."""
 _ENDING_S = 10.0
 """What a quick service needs from the last trial to the report."""
+_RECENT_COUNT = 15
+
+
+class Slowdowns:
+    """Learns how many times longer than their estimates the trials take.
+
+    The variants of one fault follow each other in a thorough run, and share the error of their estimate. So they predict each other, but
+    count only once for the other faults.
+    """
+
+    def __init__(self) -> None:
+        self._by_fault: dict[str, list[float]] = {}
+        self._typical = 1.0
+
+    def add(self, trial: Trial, slowdown: float) -> None:
+        earlier = self._by_fault.pop(_key(trial), [])
+        self._by_fault[_key(trial)] = [*earlier, slowdown][-_RECENT_COUNT:]
+        # The first values keep a single fault from deciding the median.
+        medians = [1.0, 1.0, *map(statistics.median, self._by_fault.values())]
+        self._typical = statistics.median(medians[-_RECENT_COUNT:])
+
+    def expected_for(self, trial: Trial) -> float:
+        return statistics.median([self._typical, self._typical, *self._by_fault.get(_key(trial), ())])
 
 
 def expected_s(trial: Trial, seen: Observations) -> float:

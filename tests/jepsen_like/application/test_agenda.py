@@ -128,6 +128,18 @@ def test_progress_counts_the_selected_trials(tmp_path: Path) -> None:
     assert Cluster(tmp_path, only=["kill-at-handler"]).progress[1] == "trial 2 of 3, about 10 s left; "
 
 
+def test_many_quick_variants_of_one_fault_do_not_shorten_the_estimates_of_the_others() -> None:
+    trials = {trial.name: trial for trial in planned()}
+    pause = trials["leadership/pause-broker"]
+    slowdowns = estimates.Slowdowns()
+    for name in ("instance/pause", "instance/kill-at-handler", "request/busy", "leadership/change-port"):
+        slowdowns.add(trials[name], 2)
+    for number in range(20):
+        slowdowns.add(attrs.evolve(pause, name=f"{pause.name}/variant-{number}"), 0.25)
+    assert slowdowns.expected_for(pause) == 0.25
+    assert slowdowns.expected_for(trials["leadership/reassign"]) == 2
+
+
 @pytest.mark.parametrize(("budget_s", "slowdown", "result"), [(150, 1, Result.PASSED), (40, 1, Result.UNKNOWN), (150, 6, Result.UNKNOWN)])
 def test_budget_is_kept_and_passes_only_with_all_essential_trials(tmp_path: Path, budget_s: float, slowdown: float, result: Result) -> None:
     cluster = Cluster(tmp_path, budget_s=budget_s, slowdown=slowdown)

@@ -11,7 +11,7 @@ import attrs
 import pytest
 
 from jepsen_like.application.checks.stalls import measure_stalls
-from jepsen_like.application.observations import FaultSpan, MemberAction
+from jepsen_like.application.observations import FaultSpan, MemberAction, Process
 from jepsen_like.application.verdict import Criteria
 from raftkafka.base.errors import ErrorCode
 from raftkafka.cluster.faults.conditions import CLIENTS, Conditions, ResponseRule
@@ -259,3 +259,18 @@ def test_cost_is_linear_in_the_length_of_a_run() -> None:
         return min(timeit.repeat(lambda: measure_stalls(run.seen), timer=time.process_time, number=1, repeat=3))
 
     assert cpu_s(1000) < 40 * cpu_s(100)
+
+
+@pytest.mark.parametrize(("is_taken_over", "expected_s"), [(False, [200]), (True, [])])
+def test_consumer_that_was_paused_during_the_leader_change_stalls_from_its_return(is_taken_over: bool, expected_s: list[float]) -> None:
+    run = Run()
+    run.join(0.5)
+    run.fetch(0.9, 0)
+    run.seen.processes = [Process(instance=1, at_s=0, pauses=[(1, 20)])]
+    run.seen.faults.append(FaultSpan(kind="pause-instance", text="pause", at_s=1, until_s=20, instance=1))
+    if is_taken_over:
+        run.join(9, client="other")
+        run.fetch(9.8, 0, client="other")
+    run.elect(11, 2)
+    run.fetch(220, 0)
+    assert [stall.to_notice_s for stall in measure_stalls(run.seen) if stall.client == "app"] == expected_s

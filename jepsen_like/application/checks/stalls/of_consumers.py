@@ -25,12 +25,14 @@ def consumer_stalls(seen: Observations, meter: StallMeter) -> Iterator[Stall]:
         attempts = grouped(positions, lambda position: position.connection.broker)
         members = {(other, partition) for other, group in memberships if (client, group) in memberships} & all_fetches.keys()
         for change in leaders.changes:
-            if not _was_reading(fetches, change):
+            readers = {member for member in members if _was_reading(all_fetches[member], change)}
+            paused_s = math.inf if readers else _paused_since_s(seen, client, change.old.until_s)
+            if not _was_reading(fetches, change, paused_s=paused_s):
                 continue
             served_s = _served_s(change, leaders, fetches, deliveries[client, partition])
             # A rebalance may move the partition to another member, and back much later.
-            for member in members:
-                if served_s is not None and not _was_reading(all_fetches[member], change):
+            for member in members - readers:
+                if served_s is not None:
                     served_s = min(served_s, _served_s(change, leaders, all_fetches[member], deliveries[member]) or math.inf)
             wait = Wait(
                 client=client,
@@ -50,9 +52,15 @@ def _period_of(position: Position) -> tuple[float, float]:
     return position.at_s, max(position.until_s, position.answered_s)
 
 
-def _was_reading(fetches: Periods[Position], change: LeaderChange) -> bool:
-    """Whether a consumer fetched from the old leader until that stopped serving."""
-    active_from_s = max(change.old.at_s, change.old.until_s - thresholds.REQUEST_GAP_S)
+def _paused_since_s(seen: Observations, client: str, at_s: float) -> float:
+    """Returns the beginning of the pause in which a client was at a time, or infinity."""
+    pauses = seen.process_of(client, at_s).pauses
+    return next((paused_s for paused_s, resumed_s in pauses if paused_s <= at_s <= resumed_s), math.inf)
+
+
+def _was_reading(fetches: Periods[Position], change: LeaderChange, *, paused_s: float = math.inf) -> bool:
+    """Whether a consumer fetched from the old leader until that stopped serving, or until the run paused the consumer."""
+    active_from_s = max(change.old.at_s, min(change.old.until_s, paused_s) - thresholds.REQUEST_GAP_S)
     positions = fetches.overlapping(active_from_s, change.new.at_s)
     return any(position.connection.broker == change.old.broker and position.until_s >= active_from_s for position in positions)
 

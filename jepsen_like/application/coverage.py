@@ -49,14 +49,17 @@ def untested_texts(seen: Observations, logs: Logs, tested: _Tested, traces: Trac
 
 
 def shortcut_texts(*, has_removed_members: bool, is_like_kafka: bool) -> Iterator[str]:
-    """Yields a sentence for each way in which the run has saved time. A real cluster can produce the same outcomes, but later."""
+    """Yields a sentence for each way in which the run has saved time."""
     if has_removed_members:
         yield (
             "When a process had ended, the run removed its members from their groups at once. A real cluster waits for their session "
             "timeout, so the group stalls for that long."
         )
     if not is_like_kafka:
-        yield "The cluster replaces a failed leader sooner than Apache Kafka does by default. --like-kafka uses Apache Kafka's timing."
+        yield (
+            "The cluster replaces a failed leader sooner than Apache Kafka does by default, and an isolated broker sends its clients to "
+            "the others. --like-kafka uses Apache Kafka's timing, and lets that broker keep serving."
+        )
 
 
 def _unchecked_outputs(traces: Traces) -> Iterator[str]:

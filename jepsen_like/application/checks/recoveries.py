@@ -94,7 +94,7 @@ def _abandoned_requests_text(seen: Observations, begin_s: float, end_s: float) -
     abandoned = {each.api_key: each for each in latest.values() if each.error in RETRIABLE and each.at_s < end_s - STUCK_S}
     return "".join(
         f" At {seen.when(request.at_s)}, the {APIS[request.api_key].name} request of {request.client} got the retriable error "
-        f"{error_name(request.error)}, and the client did not retry it."
+        f"{error_name(request.error)}, and no retry reached a broker."
         for request in abandoned.values()
     )
 

@@ -519,6 +519,7 @@ def _services(
         clock=ports.clock,
         request_timer=request_timer,
         close_connection=lambda connection, reason: ports.emit(CloseConnection(connection, reason)),
+        reset_connection=lambda connection, reason: ports.emit(CloseConnection(connection, reason, resets=True)),
         failures=base.failures,
         authorizer=authorizer_of(config.security_keys, lambda: base.metadata.image.acls),
         has_current_acls=has_current_acls,

@@ -66,6 +66,8 @@ class Services:
     requests: RequestCounts = attrs.field(factory=RequestCounts)
     log_levels: LogLevels = attrs.field(factory=LogLevels)
     close_connection: Callable[[Connection, str], None]
+    reset_connection: Callable[[Connection, str], None]
+    """Disconnects a client that should retry elsewhere. A client may take an orderly close for a failed authentication, and give up."""
     failures: Failures
     authorizer: Authorizer | None = None
     """The authorizer, or None if every request is allowed."""
@@ -107,7 +109,7 @@ class Services:
         """
         if not self.channel.is_isolated or len(connection.slots) > 1 or self.replicas.quorum_seems_down:
             return False
-        self.close_connection(connection, "this broker is isolated from the controller; the client should use another broker")
+        self.reset_connection(connection, "this broker is isolated from the controller; the client should use another broker")
         return True
 
     def apply_request_quota(self, connection: Connection, client_id: str | None, now_ms: int) -> int:

@@ -103,6 +103,19 @@ def test_other_brokers_reset_the_connection_of_a_metadata_request(cluster: Clust
                     connection.recv(1)
 
 
+def test_isolated_leader_resets_the_connection_of_a_client_that_looks_for_it(cluster: Cluster) -> None:
+    request = encode_request(ApiKey.METADATA, VERSION, 1, "billing", MetadataRequest(topics=[MetadataRequestTopic(name="orders")]))
+    leader_id = cluster.leader_of("orders")
+
+    def is_disconnected() -> bool:
+        with socket.create_connection(address_of(cluster, leader_id), timeout=TIMEOUT_S) as connection:
+            connection.sendall(request)
+            return not connection.recv(1)
+
+    with cluster.inject(f"isolate n{leader_id}"), pytest.raises(ConnectionResetError):
+        wait_until(is_disconnected)
+
+
 def test_broker_leads_at_another_port_and_then_returns_to_its_own(cluster: Cluster) -> None:
     leader, other = cluster.leader_of("orders"), follower_of(cluster)
     own_address = address_of(cluster, leader)

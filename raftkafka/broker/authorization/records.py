@@ -99,5 +99,5 @@ def disconnect_if_acls_stale(services: Services, context: RequestContext) -> boo
     """Disconnects a consumer if this broker's ACLs may be stale. Returns whether it closed the connection."""
     if services.authorizer is None or services.has_current_acls(context.now_ms):
         return False
-    services.close_connection(context.connection, "this broker's ACLs may be stale; try another broker")
+    services.reset_connection(context.connection, "this broker's ACLs may be stale; try another broker")
     return True

@@ -125,12 +125,23 @@ class RequestPlan:
         return trials
 
     def all_trials(self) -> list[Trial]:
-        """Returns a trial for each failure alone, so that no other one cures it. A prolonged failure meets only its first situation."""
+        """Returns a trial for each failure alone, so that no other one cures it."""
         trials: list[Trial] = []
         for failure in (*self._all_single(), *self._prolonged):
             situations = [situation for situation in failure.situations if situation in self._situations]
-            trials += (self._trial_of(failure, situation) for situation in (situations[:1] if failure.length_s else situations))
+            if not failure.length_s:
+                trials += (self._trial_of(failure, situation) for situation in situations)
+            elif (trial := self._prolonged_trial(failure, situations)) is not None:
+                trials.append(trial)
         return trials
+
+    def _prolonged_trial(self, failure: Failure, situations: Sequence[Situation]) -> Trial | None:
+        """Returns a trial that tries these situations until the application sends the request in one. A queued failure is always brief."""
+        trial = None
+        for situation in reversed(situations):
+            if not failure.is_queued(situation):
+                trial = attrs.evolve(self._trial_of(failure, situation), fallback=trial)
+        return trial
 
     def _all_single(self) -> list[Failure]:
         return [failure for failures in self._single.values() for failure in failures]

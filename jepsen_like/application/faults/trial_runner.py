@@ -90,6 +90,9 @@ class TrialRunner:
                     return trial.result(TrialOutcome.NOT_TESTED, "no consumer fetched from a follower at that time")
             if (result := self._attempt_with_roles(attrs.evolve(trial, steps=steps))) is not None:
                 return result
+        if trial.fallback is not None and self.are_instances_reachable:
+            self._schedule.note(f"{trial.purpose} has missed, so the run tries {trial.fallback.purpose}")
+            return self.run(attrs.evolve(trial.fallback, name=trial.name))
         reason = f"the fault missed {counted(trial.attempts, 'time')}"
         if trial.duration is Duration.UNTIL_HIT:
             reason = "the application sent no such request"

@@ -74,6 +74,8 @@ class Trial:
     is_essential: bool = False
     """Whether the run cannot pass unless it lands."""
     attempts: int = MAX_ATTEMPTS
+    fallback: Trial | None = None
+    """The trial that runs under the same name if every attempt has missed."""
     lands_if: Landing = Landing.HITS_CLIENT
     is_from_plan: bool = False
     """Whether it must prove a fix: each of its faults must come at its moment, and the run must be able to measure its recovery."""

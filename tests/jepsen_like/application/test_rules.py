@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from itertools import pairwise
+from unittest.mock import MagicMock
 
 import attrs
 import pytest
@@ -15,11 +16,13 @@ from jepsen_like.application.faults.request_table import APIS
 from jepsen_like.application.faults.role_table import Role
 from jepsen_like.application.faults.rounds import Round
 from jepsen_like.application.faults.situations import RoundOptions, Situation
+from jepsen_like.application.faults.trial_runner import TrialRunner
 from jepsen_like.application.faults.trials import Duration, Load, numbered
 from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import Session
 from jepsen_like.application.selection import matches
 from jepsen_like.application.short_plans import plan_text, planned_faults
+from jepsen_like.application.trial_results import TrialOutcome
 from raftkafka.cluster.faults.active_fault import FaultRecord
 from raftkafka.cluster.faults.interference import Interference
 from raftkafka.cluster.faults.plans import parse_plan
@@ -192,3 +195,15 @@ def test_fault_after_an_outage_waits_until_an_exit_is_an_error_again(seed: int, 
 def test_default_start_fails_every_request_that_it_may_send() -> None:
     start = next(trial for trial in round_of().trials() if trial.name == "request/start")
     assert {api_key_of(cell.row) for cell in start.cells} >= {key for key, api in APIS.items() if Situation.START in api.situations}
+
+
+@pytest.mark.parametrize(("sent_in", "tried_count"), [(Situation.REBALANCE, 1), (Situation.START, 2), (Situation.SHUTDOWN, 2)])
+def test_prolonged_failure_tries_each_situation_until_the_request_is_sent(sent_in: Situation, tried_count: int) -> None:
+    """A consumer with cooperative rebalancing keeps its partitions, and so sends OffsetFetch only at a start."""
+    [trial] = [trial for trial in round_of().all_trials() if trial.name == "request/OffsetFetch/lost/prolonged"]
+    parts = {name: MagicMock() for name in ("application", "criteria", "schedule", "watch", "recovery", "loads", "ending")}
+    runner = TrialRunner(MagicMock(), MagicMock(), **parts)
+    runner._attempt = MagicMock(side_effect=lambda each: each.result(TrialOutcome.RECOVERED) if sent_in.value in each.purpose else None)
+    result = runner.run(trial)
+    assert (result.name, runner._attempt.call_count) == (trial.name, tried_count)
+    assert result.has_missed == (sent_in is Situation.SHUTDOWN)

@@ -18,7 +18,7 @@ from jepsen_like.application.checks.client_bugs import with_remedies_for_hangs
 from jepsen_like.application.checks.connections import check_connections
 from jepsen_like.application.checks.consumers import check_consumers
 from jepsen_like.application.checks.end_to_end import Comparison, compare, has_keys
-from jepsen_like.application.checks.evidence import evidence_of
+from jepsen_like.application.checks.evidence import NO_SURVIVOR, evidence_of
 from jepsen_like.application.checks.lifecycle import check_processes
 from jepsen_like.application.checks.losses import (
     FinalState,
@@ -49,7 +49,7 @@ from jepsen_like.application.pipeline import Traces
 from jepsen_like.application.setup_problems import Symptom
 from jepsen_like.application.thresholds import SETTLE_S
 from jepsen_like.application.trial_results import cell_results, doubts_about, with_errors
-from jepsen_like.application.verdict import Criteria, Ending, Reason, Result, Verdict, with_long_stall
+from jepsen_like.application.verdict import Criteria, Ending, Reason, Result, Verdict, under_faults_text, with_long_stall
 
 
 def analyze(seen: Observations, ending: Ending, criteria: Criteria) -> Verdict:
@@ -122,6 +122,8 @@ class _Analysis:
             self._doubts.insert(0, "--fail-fast ended the faults, but the final check did not confirm the suspicion. Run all faults.")
         clients = client_sections(seen, findings, stalls, producers.notes)
         result = self._result(findings)
+        if result is Result.FAILED and NO_SURVIVOR in self._doubts:
+            self._doubts.remove(NO_SURVIVOR)  # Its advice would mislead a user whose application has failed in its first fault.
         trials = [with_errors(trial, filter(self._criteria.fails, unmerged_findings)) for trial in ending.trials]
         recoveries_s = [recovery.took_s - recovery.usual_s for recovery in ending.recoveries if recovery.has_resumed]
         longest_stall_s = max([0.0, *recoveries_s, *(stall.to_notice_s for stall in stalls if stall.has_resumed)])
@@ -130,7 +132,7 @@ class _Analysis:
         else:
             counts = counts_text([finding.label for finding in findings])
             tested_faults = [fault for fault, tested_clients in evidence.tested.items() if tested_clients]
-            reason = f"{counts} for {counted(len(clients), 'client')} under {counted(len(tested_faults), 'fault')}."
+            reason = f"{counts} for {counted(len(clients), 'client')}{under_faults_text(len(tested_faults))}."
             reason = with_long_stall(reason, longest_stall_s)
 
         ordered_findings = [finding for finding in findings if finding.client is None]

@@ -13,7 +13,7 @@ from jepsen_like.application.checks.progress import GroupLag
 from jepsen_like.application.checks.recoveries import Recovery
 from jepsen_like.application.client_sections import ClientSection
 from jepsen_like.application.diagnosis.broker_access import BrokerAccess
-from jepsen_like.application.findings import Finding
+from jepsen_like.application.findings import Finding, counted
 from jepsen_like.application.kinds import Kind, Severity
 from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.observations import FaultSpan, Leadership
@@ -64,6 +64,11 @@ class Result(enum.Enum):
 
 def worst_of(results: Iterable[Result]) -> Result:
     return max(results, key=[Result.PASSED, Result.UNKNOWN, Result.FAILED].index)
+
+
+def under_faults_text(survived_count: int) -> str:
+    """Returns the end of a result's sentence. "Under 0 faults" would deny a fault that has ended the application."""
+    return f" under {counted(survived_count, 'fault')}" if survived_count else ""
 
 
 def with_long_stall(reason: str, stall_s: float) -> str:

@@ -17,6 +17,8 @@ from jepsen_like.application.observations import FaultSpan, Observations
 from jepsen_like.application.thresholds import AFTER_RECOVERY_S
 from raftkafka.protocol.api_keys import ApiKey
 
+NO_SURVIVOR = "No client moved records before, during and after a fault that affected it. Let the application work steadily until SIGTERM."
+
 
 @attrs.frozen(kw_only=True)
 class Evidence:
@@ -93,4 +95,4 @@ def _why_no_fault_counts(seen: Observations, moved: Mapping[str, Sequence[float]
             "No fault affected a client that was working before, and so none was tested. Aim the faults at the application's partitions, "
             "or use the default faults."
         )
-    return "No client moved records before, during and after a fault that affected it. Let the application work steadily until SIGTERM."
+    return NO_SURVIVOR

@@ -13,13 +13,13 @@ from typing import Any
 
 import attrs
 
-from jepsen_like.application.findings import counted, counts_text
+from jepsen_like.application.findings import counts_text
 from jepsen_like.application.kinds import BACKLOG_TITLE, Severity
 from jepsen_like.application.observations import grouped
 from jepsen_like.application.reports.ci_reports import trial_from_json, trial_json
 from jepsen_like.application.reports.coverage_tables import coverage_from_json, coverage_json
 from jepsen_like.application.trial_results import TrialOutcome, TrialResult, doubts_about, untested_trial_texts
-from jepsen_like.application.verdict import Result, with_long_stall, worst_of
+from jepsen_like.application.verdict import Result, under_faults_text, with_long_stall, worst_of
 
 Json = dict[str, Any]
 _CONCATENATED = ("trials", "faults", "lag", "findings")
@@ -146,4 +146,4 @@ def _untested_by_all(parts: Iterable[Json]) -> list[str]:
 def _counts_text(data: Json) -> str:
     labels = [label_of(alike[0]) for alike in alike_findings(data)]
     tested_count = sum(bool(fault["tested_clients"]) for fault in data["faults"])
-    return f"{counts_text(labels)} under {counted(tested_count, 'fault')}."
+    return f"{counts_text(labels)}{under_faults_text(tested_count)}."

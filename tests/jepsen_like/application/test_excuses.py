@@ -68,3 +68,14 @@ def test_cell_passes_only_if_its_fault_has_hit_and_no_trial_of_it_has_failed() -
     jobs = job(TrialOutcome.FAILED, lost) + job(TrialOutcome.RECOVERED, lost, one) + job(TrialOutcome.NOT_TESTED, slow)
     lines = [" ".join(line.split()) for line in coverage_text(coverage_from_json(jobs), 120)]
     assert lines[2:4] == ["request error lost slow", "Fetch passed 1/2 failed not tested"]
+
+
+def test_report_of_a_crash_in_the_first_fault_does_not_deny_that_fault() -> None:
+    run = Run()
+    run.send(9, "a")
+    run.send(10.2, "b")
+    run.send(10.5, "c", error=ErrorCode.KAFKA_STORAGE_ERROR, stored=False)
+    run.seen.processes.append(Process(instance=1, at_s=0, until_s=11, end=End.EXITED, exit_code=1))
+    verdict = run.verdict()
+    assert verdict.result is Result.FAILED
+    assert (verdict.reason.endswith("for 1 client."), verdict.doubts) == (True, [])

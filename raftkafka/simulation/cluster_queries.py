@@ -107,16 +107,17 @@ def can_lose_records(world: World, name: str) -> bool:
     """Returns whether this node can safely lose its records, because each of its partitions has another in-sync replica.
 
     That replica must be running and registered. Until it registers, the ISR describes its previous process, whose records may be lost.
+    The ISR must not have a member that may have lost records already. Two such members satisfy min.insync.replicas=2, so the controller
+    could remove the intact replica without making it an eligible leader replica (KIP-966).
     """
     image = newest_image(world)
     if image is None:
         return False
-    registered = [machine for machine, node in running_nodes(world) if has_registered(node, image)]
-    return all(
-        any(machine_of(member) in registered and machine_of(member) != name for member in partition.isr)
-        for _, partition in partitions_of(image)
-        if name in map(machine_of, partition.replicas)
-    )
+    others = world.machines.keys() - {name}
+    registered = others & {machine for machine, node in running_nodes(world) if has_registered(node, image)}
+    with_unreported_loss = {machine for machine in others - registered if world.machines[machine].loss_count}
+    isrs = [set(map(machine_of, partition.isr)) for _, partition in partitions_of(image) if name in map(machine_of, partition.replicas)]
+    return all(isr & registered and not isr & with_unreported_loss for isr in isrs)
 
 
 def lost_voters(world: World) -> list[str]:

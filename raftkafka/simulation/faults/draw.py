@@ -63,7 +63,7 @@ class FaultSettings:
     in_episodes: bool = False
     """Whether `search.episodes` generates the plan. It uses only `kinds` and `duration_ms`."""
     protects_last_replica: bool = False
-    """Whether a power failure is skipped while a partition has no other in-sync replica, as the other faults that destroy data are."""
+    """Whether a power failure is skipped unless the node `can_lose_records`, as the other faults that destroy data are."""
 
 
 def draw_plan(rng: random.Random, settings: FaultSettings, nodes: tuple[str, ...]) -> FaultPlan:

@@ -88,6 +88,9 @@ LIMITS: Mapping[str, str] = {
         "Only the search `disks` risks that, with one replica, with min.insync.replicas=1, or by damage to several nodes. It has no "
         "network faults and only its own clients. The cluster search skips such a fault, because its checkers accept no lost record."
     ),
+    "A second member of an ISR loses records before the first one has registered again": (
+        "KIP-966 tolerates fewer such replicas than min.insync.replicas, so the controller may then elect one of them."
+    ),
     "A voter loses its disk while another voter is being removed": "Those two may be the only voters with a committed entry.",
     "The search `log` checks a log whose truncation was undone by a power failure, if a newer segment continues it exactly": (
         "A truncation is fsynced in the background, in Apache Kafka too. The restored batches and the newer segment then look like one "

@@ -45,7 +45,7 @@ USUAL = {
     "request/prolonged": Usual(15, 1),
     "request/start": Usual(12, 1),
     "request/rebalance": Usual(10, 1),
-    "request/busy": Usual(6, 0),
+    "request/busy": Usual(12, 0),
     "request/idle": Usual(7, 0),
     "request/last-record": Usual(5, 1),
     "request/burst": Usual(7, 0),

@@ -23,10 +23,8 @@ SLOW_MS = 1_500
 QUEUING_MS = 600
 QUEUING_S = 1.0
 """The delay and the length of a failure that comes late. It hits a request and its first retry."""
-FAILURES_AT_WORK = 3
-"""How many failures a frequent request gets in a default run's trial under steady input."""
 SPACING = 4
-"""Only every so many requests get one of those failures, so that a retry can succeed."""
+"""A frequent request gets all its failures in one trial. Only every so many requests fail, so that a retry can succeed."""
 
 _SLOW = "slow"
 _LOST = "lost"
@@ -164,8 +162,8 @@ class RequestPlan:
             is_worth_waiting = interval_s <= thresholds.RARE_COMMITS_S and api_key != ApiKey.OFFSET_COMMIT
             return {choices[turn % len(choices)]: 0} if is_worth_waiting or situation is Situation.START else {}
         choices = [*errors, slow, lost]
-        count = FAILURES_AT_WORK if interval_s * SPACING < thresholds.SAMPLE_S else 1
-        return {choices[(turn * count + number) % len(choices)]: number * SPACING for number in range(count)}
+        count = len(choices) if interval_s * SPACING < thresholds.SAMPLE_S else 1
+        return {choices[(turn + number) % len(choices)]: number * SPACING for number in range(count)}
 
     def _trial_of(self, failure: Failure, situation: Situation) -> Trial:
         name = f"request/{failure.api_name}/{failure.cell.case}/{'prolonged' if failure.length_s else situation.word}"

@@ -79,6 +79,13 @@ def test_every_seed_fails_every_request_hits_every_role_and_has_every_load(seed:
     assert all(trial.awaits_recovery for trial in trials if trial.cells)
 
 
+@pytest.mark.parametrize("seed", [1, 2])
+def test_default_run_gives_a_frequent_request_each_of_its_brief_failures(seed: int) -> None:
+    planned = round_of(seed=seed)
+    frequent = {cell for cell in planned.cells() if cell.row in ("Produce", "Fetch") and cell.column != "prolonged"}
+    assert frequent - cells_of(planned.trials(), REQUESTS) == set()
+
+
 def test_each_further_seed_adds_cells_and_begins_with_other_faults() -> None:
     rounds = [round_of(seed=seed).trials() for seed in (1, 2, 3)]
     for table in (REQUESTS, ROLES):

@@ -274,3 +274,17 @@ def test_consumer_that_was_paused_during_the_leader_change_stalls_from_its_retur
     run.elect(11, 2)
     run.fetch(220, 0)
     assert [stall.to_notice_s for stall in measure_stalls(run.seen) if stall.client == "app"] == expected_s
+
+
+def test_paused_consumer_does_not_stall_in_a_partition_that_another_member_has_taken_over_for_good() -> None:
+    run = Run()
+    run.join(0.5)
+    run.fetch(0.9, 0)
+    run.seen.processes = [Process(instance=1, at_s=0, pauses=[(1, 20)])]
+    run.seen.faults.append(FaultSpan(kind="pause-instance", text="pause", at_s=1, until_s=20, instance=1))
+    run.elect(11, 2)
+    run.join(12, client="other")
+    run.fetch(13, 0, client="other")
+    run.fetch(20.1, 0, error=ErrorCode.NOT_LEADER_OR_FOLLOWER)
+    run.fetch(99, 0, error=ErrorCode.NOT_LEADER_OR_FOLLOWER)
+    assert measure_stalls(run.seen) == []

@@ -31,9 +31,9 @@ def consumer_stalls(seen: Observations, meter: StallMeter) -> Iterator[Stall]:
                 continue
             served_s = _served_s(change, leaders, fetches, deliveries[client, partition])
             # A rebalance may move the partition to another member, and back much later.
-            for member in members - readers:
-                if served_s is not None:
-                    served_s = min(served_s, _served_s(change, leaders, all_fetches[member], deliveries[member]) or math.inf)
+            if served_s is not None or paused_s < math.inf:
+                takeovers_s = [_served_s(change, leaders, all_fetches[member], deliveries[member]) for member in members - readers]
+                served_s = min(filter(None, [served_s, *takeovers_s]), default=None)
             wait = Wait(
                 client=client,
                 change=change,

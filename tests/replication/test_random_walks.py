@@ -12,7 +12,7 @@ import pytest
 
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.simulation.components.replication.pairs import POSSIBLE, Change, Pair, Waiter
-from raftkafka.simulation.components.replication.walk import Walk
+from raftkafka.simulation.components.replication.walk import Walk, run_seed
 from raftkafka.simulation.components.replication.watched_world import WatchedWorld
 
 pytestmark = [pytest.mark.slow, pytest.mark.essential]
@@ -37,6 +37,10 @@ def run_all(seeds: range, disabled_rules: Rules = NO_RULES) -> None:
 
 def test_every_request_gets_one_response_and_every_success_is_true() -> None:
     run_all(range(1_000, 1_020))
+
+
+def test_retention_may_delete_diverging_records_between_an_unclean_election_and_the_truncation() -> None:
+    run_seed(603746381, NO_RULES)
 
 
 @pytest.mark.long

@@ -125,7 +125,11 @@ class History:
     def _has(self, node_id: int, entry: Entry) -> bool:
         # A log that is empty at an unclean election has no epoch to compare. As in Apache Kafka, it may start above the new leader's end.
         is_skipped = entry.offset < self._log_start_at_loss
-        return is_skipped or self.entry(node_id, entry.offset) == entry
+        own = self.entry(node_id, entry.offset)
+        # Retention may also delete a follower's diverging records after that election, before its first fetch can truncate them.
+        is_from_before_loss = own is not None and own.leader_epoch < self._first_epoch_after_loss
+        is_deleted = entry.offset < self.highest_log_start[node_id]
+        return own == entry or is_skipped or (is_from_before_loss and is_deleted)
 
     def is_committed(self, entry: Entry) -> bool:
         if self.electable and all(self._has(node_id, entry) for node_id in self.electable):

@@ -288,11 +288,15 @@ class CaseRun:
             self.ledger.forget_open_transactions()
 
     def _restart_if_damage_is_unnoticed(self) -> None:
-        """Restarts the nodes that were damaged while they ran, if a consumer does not get everything."""
-        if self._running_with_damage:
+        """Restarts the nodes that were damaged while they ran, if a consumer does not get everything.
+
+        A read can make the leader notice its damage, and so give way to another node that has not noticed its own.
+        """
+        for _ in range(len(self._running_with_damage)):
             reading = self.read(reads_committed=False, patience_ms=GLANCE_MS)
             if reading.stuck or self.ledger.missing(reading.batches, self._leader_log()):
                 self._restart_damaged_processes()
+                return
 
     def _restart_damaged_processes(self) -> None:
         for node_id in sorted(self._running_with_damage):

@@ -25,13 +25,15 @@ def consumer_stalls(seen: Observations, meter: StallMeter) -> Iterator[Stall]:
         attempts = grouped(positions, lambda position: position.connection.broker)
         members = {(other, partition) for other, group in memberships if (client, group) in memberships} & all_fetches.keys()
         for change in leaders.changes:
-            readers = {member for member in members if _was_reading(all_fetches[member], change)}
-            paused_s = math.inf if readers else _paused_since_s(seen, client, change.old.until_s)
+            paused_s = _paused_since_s(seen, client, change.old.until_s)
             if not _was_reading(fetches, change, paused_s=paused_s):
                 continue
+            readers = {member for member in members if _was_reading(all_fetches[member], change)}
+            if readers and (client, partition) not in readers:
+                continue  # Another member had taken over from the paused client.
             served_s = _served_s(change, leaders, fetches, deliveries[client, partition])
             # A rebalance may move the partition to another member, and back much later.
-            if served_s is not None or paused_s < math.inf:
+            if served_s is not None or (paused_s < math.inf and not readers):
                 takeovers_s = [_served_s(change, leaders, all_fetches[member], deliveries[member]) for member in members - readers]
                 served_s = min(filter(None, [served_s, *takeovers_s]), default=None)
             wait = Wait(

@@ -8,10 +8,13 @@ Invariants
 - The bounds never claim more than the log's files hold. They are raised after a write, and lowered before records are removed.
 - The bounds are current only during the host boot that the file names, or together with a clean shutdown marker.
 
-Format: rows of eleven 64-bit words in the host's byte order. The first row holds `FORMAT`, a hash of the boot id, and whether the file
-lists all logs. Every other row holds a topic id (two words), a partition, a `LogState` and the `LogBounds`. The rows of releases 0.5.0 and
-0.6.0 have only the first four and five of the bounds. A file in another format counts as missing. The file has no checksum, which each
-append would have to update. Damage to it can make an intact log look incomplete, but removes no record.
+Format: rows of eleven 64-bit words in the host's byte order. The first row holds `FORMAT`, a hash of the boot id, whether the file
+lists all logs, and a checksum of the other rows. Each of those holds a topic id (two words), a partition, a `LogState` and the `LogBounds`.
+The rows of releases 0.5.0 and 0.6.0 have only the first four and five of the bounds. A file in another format, or with a wrong checksum,
+counts as missing.
+
+Only a graceful shutdown writes the checksum, because each append would have to update it. Otherwise it is 0, and damage to the file can
+make an intact log look incomplete.
 """
 
 from __future__ import annotations
@@ -103,6 +106,7 @@ class RecordedLogs:
     is_from_this_boot: bool
     lists_all_logs: bool
     """Whether a partition without a row has never had a log on this broker."""
+    has_checksum: bool
 
 
 class BoundsRow:
@@ -142,7 +146,7 @@ class BoundsFile:
         self._disk = disk
         self._path = path
         self._row_count = max(MIN_ROWS, 2 * len(logs))
-        data = encode_bounds(disk, logs, lists_all_logs=lists_all_logs)
+        data = encode_bounds(disk, logs, lists_all_logs=lists_all_logs, is_final=False)
         write_new_file(disk, path + _UNFINISHED_SUFFIX, data.ljust(self._row_count * _ROW.size, b"\0"))
         disk.rename(path + _UNFINISHED_SUFFIX, path)
         self._words = disk.map_words(path)
@@ -182,28 +186,30 @@ class BoundsFile:
         self._row_count *= 2
 
 
-def encode_bounds(disk: Disk, logs: Mapping[PartitionKey, RecordedLog], *, lists_all_logs: bool) -> bytes:
-    """Returns the content of a file for the current boot."""
-    header = _ROW.pack(FORMAT, _boot_hash(disk), lists_all_logs, 0, *LogBounds())
-    rows = [_ROW.pack(*_key_words(key), recorded.state, *recorded.bounds) for key, recorded in logs.items()]
-    return header + b"".join(rows)
+def encode_bounds(disk: Disk, logs: Mapping[PartitionKey, RecordedLog], *, lists_all_logs: bool, is_final: bool) -> bytes:
+    """Returns the content of a file for the current boot. A final file has a checksum, so its rows must not change."""
+    rows = b"".join(_ROW.pack(*_key_words(key), recorded.state, *recorded.bounds) for key, recorded in logs.items())
+    checksum = xxhash.xxh3_64_intdigest(rows) if is_final else 0
+    return _ROW.pack(FORMAT, _boot_hash(disk), lists_all_logs, checksum, *LogBounds()) + rows
 
 
 def read_bounds(disk: Disk, path: str) -> RecordedLogs | None:
-    """Returns the content of a file, or None if it is missing or has another format. Raises `DiskError`."""
+    """Returns the content of a file, or None if it is missing, corrupt or in another format. Raises `DiskError`."""
     data = disk.read_file(path) if disk.exists(path) else b""
     row = _ROW_OF_FORMAT.get(int.from_bytes(data[:8], sys.byteorder))
     if row is None or len(data) < row.size:
         return None
     rows = list(row.iter_unpack(data[: len(data) - len(data) % row.size]))
-    _, boot_hash, lists_all_logs, *_ = rows[0]
+    _, boot_hash, lists_all_logs, checksum, *_ = rows[0]
+    if checksum and checksum != xxhash.xxh3_64_intdigest(data[row.size :]):
+        return None
     logs = {}
     for id_high, id_low, partition, state, *bounds in rows[1:]:
         if LogState.UNUSED < state <= LogState.INCOMPLETE_AND_NEEDS_SCAN:
             key = PartitionKey(TopicId(_TOPIC_ID.pack(id_high, id_low)), partition)
             logs[key] = RecordedLog(LogState(state), LogBounds(*bounds))
     is_from_this_boot = bool(disk.boot_id) and boot_hash == _boot_hash(disk)
-    return RecordedLogs(logs=logs, is_from_this_boot=is_from_this_boot, lists_all_logs=lists_all_logs == 1)
+    return RecordedLogs(logs=logs, is_from_this_boot=is_from_this_boot, lists_all_logs=lists_all_logs == 1, has_checksum=checksum != 0)
 
 
 def _key_words(key: PartitionKey) -> tuple[int, ...]:

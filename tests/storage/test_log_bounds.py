@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from itertools import count
 from pathlib import Path
 
 import pytest
@@ -12,6 +13,7 @@ from raftkafka.base.ids import NO_DIRECTORY_ID, DirectoryId, PartitionKey, Topic
 from raftkafka.server.disk import PosixDisk
 from raftkafka.storage.bounds_file import BOUNDS_FILE, MIN_ROWS, BoundsFile, LogBounds, LogState, RecordedLog, read_bounds
 from raftkafka.storage.checkpoints import LOG_START_OFFSET_FILE
+from raftkafka.storage.directories.log_directory import LISTING_ALL_LOGS
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.record_batch import HEADER_SIZE
 from raftkafka.storage.recovery.running_marker import RUNNING_FILE
@@ -94,6 +96,30 @@ def test_late_start_after_a_power_failure_is_no_damage(was_restarted: bool) -> N
     (log,) = manager
     assert log.log_start_offset > log.deleted_end_offset == 0
     assert not log.damage.holes
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_clean", [True, False], ids=["stopped", "killed"])
+@pytest.mark.parametrize("name", [BOUNDS_FILE, *LISTING_ALL_LOGS, LOG_START_OFFSET_FILE])
+def test_no_flipped_bit_in_a_file_of_the_log_directory_deletes_a_record(name: str, is_clean: bool) -> None:
+    """A replica that believes a wrong log start offset also makes the other replicas delete the records."""
+    path = f"data/{name}"
+    for position in count():
+        world = filled()
+        world.log.advance_log_start(9)
+        world.manager.verification.reported()
+        world.flush()
+        expected = world.values()
+        if is_clean:
+            world.shut_down_cleanly()
+        world.disk.kill()
+        used = world.disk.read_file(path).rstrip(b"\0")
+        if position == len(used):
+            break
+        world.disk.overwrite_externally(path, position, bytes([used[position] ^ 2]))
+        world.restart()
+        assert world.values(9) == expected, position
+        assert world.log.log_start_offset == 9 or not is_clean, position
 
 
 def test_batch_from_before_the_restart_is_verified_when_it_is_read() -> None:

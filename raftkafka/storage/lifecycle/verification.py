@@ -93,13 +93,17 @@ class LogVerification:
         return directory in self._previous and key in self._previous[directory].logs
 
     def correct_log_start_offset(self, directory: LogDirectory, key: PartitionKey, place: TopicPartition) -> None:
-        """Corrects a checkpointed log start offset by the recorded one. A corrupt checkpoint would delete records, or bring them back."""
+        """Corrects a checkpointed log start offset by the recorded one. A corrupt checkpoint would delete records, or bring them back.
+
+        A higher offset deletes records on every replica, so it replaces a readable checkpoint only if a checksum covers it.
+        """
         bounds = self._recorded_bounds(directory, key)
         if bounds is None:
             return
         has_deleted_records = bounds.first_file_offset < bounds.start_offset
-        must_be_current = directory.clean or LOG_START_OFFSET_FILE in directory.corrupt_checkpoints
-        if bounds.start_offset < directory.log_start_offsets.get(place, 0) or (has_deleted_records and must_be_current):
+        has_checksum = directory in self._previous and self._previous[directory].has_checksum
+        is_more_reliable = (directory.clean and has_checksum) or LOG_START_OFFSET_FILE in directory.corrupt_checkpoints
+        if bounds.start_offset < directory.log_start_offsets.get(place, 0) or (has_deleted_records and is_more_reliable):
             directory.log_start_offsets[place] = bounds.start_offset
 
     def expectation(self, directory: LogDirectory, key: PartitionKey, place: TopicPartition) -> Expectation | None:
@@ -212,7 +216,7 @@ class LogVerification:
 
     def final_write(self, directory: LogDirectory) -> FileWrite:
         """Returns the write that makes the file durable in a graceful shutdown."""
-        data = encode_bounds(self._disk, self._rows_of(directory), lists_all_logs=self._lists_all_logs)
+        data = encode_bounds(self._disk, self._rows_of(directory), lists_all_logs=self._lists_all_logs, is_final=True)
         return FileWrite(directory.file(BOUNDS_FILE), data)
 
     def _why_incomplete(self, directory: LogDirectory, log: PartitionLog, expected: Expectation) -> str | None:

@@ -12,7 +12,7 @@ from raftkafka.cluster.layout import ClusterLayout
 from raftkafka.cluster.security.securing import admin_access
 from raftkafka.cluster.state.snapshot import Snapshot
 from raftkafka.cluster.view import ClusterView, PartitionView
-from raftkafka.controller.unclean_recovery import best_logs, lost_offsets
+from raftkafka.controller.log_comparison import best_logs, diverging_offsets, lost_offsets
 from raftkafka.metadata.control_messages import LogReport
 from raftkafka.protocol.messages.describe_failures import AWAITS_CONSENT, NotableLog
 from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC
@@ -95,18 +95,8 @@ def awaits_consent(partition: PartitionView, view: ClusterView, logs: Logs) -> b
 
 def consent_report(view: ClusterView, logs: Logs, *, everything: bool) -> str:
     """Explains the partitions that only the operator can bring online. Returns an empty string if there are none."""
-    lines = []
-    for partition in view.partitions:
-        if awaits_consent(partition, view, logs):
-            reports = _reports(partition, view, logs)
-            best_id = best_logs(reports)[0]
-            lost = lost_offsets(reports, best_id)
-            end_offset = reports[best_id].end_offset
-            doubt = f" Its records from offset {lost.start} on may never have been committed." if lost.start < end_offset else ""
-            lines.append(
-                f"{partition.id} has no leader, because every replica lacks acknowledged records. Its log end offset was {lost.stop}, "
-                f"{'and' if doubt else 'but'} the best replica, on node {best_id}, now ends at {end_offset}.{doubt}"
-            )
+    waiting = [partition for partition in view.partitions if awaits_consent(partition, view, logs)]
+    lines = [f"{partition.id} has no leader, because {_why_none_is_elected(_reports(partition, view, logs))}" for partition in waiting]
     if not lines:
         return ""
     remedy = (
@@ -114,6 +104,23 @@ def consent_report(view: ClusterView, logs: Logs, *, everything: bool) -> str:
         "If you had moved that directory away, the node has created an empty one. Copy the files into it."
     )
     return "\n".join([*_bounded(lines, everything=everything), remedy])
+
+
+def _why_none_is_elected(reports: Mapping[NodeId, LogReport]) -> str:
+    """Says which records the best log lacks, or may lack."""
+    best_id = best_logs(reports)[0]
+    if others := [f"node {node_id}" for node_id in reports if diverging_offsets(reports, node_id, best_id)]:
+        return (
+            f"the log on node {best_id} diverges from that on {listed(others)}, and no replica knows which records were committed. "
+            f"To keep the other records, stop node {best_id} before the unclean election."
+        )
+    lost = lost_offsets(reports, best_id)
+    end_offset = reports[best_id].end_offset
+    doubt = f" Its records from offset {lost.start} on may never have been committed." if lost.start < end_offset else ""
+    return (
+        f"every replica lacks acknowledged records. Its log end offset was {lost.stop}, "
+        f"{'and' if doubt else 'but'} the best replica, on node {best_id}, now ends at {end_offset}.{doubt}"
+    )
 
 
 def unclean_election_report(layout: ClusterLayout, view: ClusterView, logs: Logs, *, everything: bool) -> str:
@@ -196,6 +203,7 @@ def _report(log: NotableLog) -> LogReport:
         expected_end_offset=log.expected_end_offset,
         expected_last_epoch=log.expected_last_epoch,
         unreadable_count=sum(hole.end_offset - hole.start_offset for hole in log.holes),
+        recent_epochs=tuple((each.epoch, each.start_offset) for each in log.recent_epochs),
     )
 
 

@@ -5,16 +5,14 @@ become the last known ELR. Each of them then reports the end of its log in its h
 
 Invariants
 - The election waits for every registered member of the last known ELR, because any of them may be the only one with a committed record.
-- The controller elects no log that ends at a lower offset or in an older leader epoch than another one had ended, because that would lose
-  acknowledged records. The partition then has no leader until the missing files are restored, or an operator requests an unclean election.
+- The controller elects no log that may lack committed records of another one (`log_comparison.py`). The partition then has no leader until
+  the missing files are restored, or an operator requests an unclean election.
 - A report names its broker epoch and the partition's leader epoch. The end of a log does not change while its partition has no leader, so a
   report stays true for as long as both epochs are current. A late or repeated report is therefore harmless.
 - Reports are kept only in memory. A new controller gets them with the next heartbeats.
 """
 
 from __future__ import annotations
-
-from collections.abc import Mapping
 
 import attrs
 
@@ -24,6 +22,7 @@ from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.decision import Decision
 from raftkafka.controller.election import Election, PartitionTarget, change_partition
 from raftkafka.controller.leader_changes import active_brokers, may_lead, observe_changes
+from raftkafka.controller.log_comparison import best_logs, lost_offsets
 from raftkafka.controller.policy import TopicPolicy
 from raftkafka.metadata.control_messages import BrokerHeartbeat, LogReport
 from raftkafka.metadata.image import MetadataImage
@@ -121,38 +120,6 @@ def decide_raised_epochs(image: MetadataImage, request: BrokerHeartbeat) -> Deci
             name = f"{image.topics.by_id[key.topic_id].name}-{key.partition}"
             events.append(observed("leader-epoch-raised", partition=name, leader_epoch=raised.leader_epoch, node=request.node_id))
     return Decision(records=[*records.values()], observed=events)
-
-
-def best_logs(reports: Mapping[NodeId, LogReport]) -> list[NodeId]:
-    """Returns the replicas whose logs have the newest leader epoch and, within it, the highest end offset.
-
-    Those that can read the most offsets come first. A log that ends before another one starts is never the best. The other log may be empty
-    after retention, and then has no epoch.
-    """
-    start_offset = max((report.start_offset for report in reports.values()), default=0)
-    ends = {node_id: (report.last_epoch, report.end_offset) for node_id, report in reports.items() if report.end_offset >= start_offset}
-    best = [node_id for node_id, end in ends.items() if end == max(ends.values())]
-    return sorted(best, key=lambda node_id: reports[node_id].start_offset + reports[node_id].unreadable_count)
-
-
-def lost_offsets(reports: Mapping[NodeId, LogReport], winner: NodeId) -> range:
-    """Returns the offsets that logs have lost at their end, and that the winner may lack too.
-
-    The winner's records do not count if they are from an older leader epoch than the lost ones, because they may never have been committed.
-    """
-    best = reports[winner]
-    losses = []
-    for report in reports.values():
-        may_have_diverged = best.last_epoch < report.expected_last_epoch
-        proven_end_offset = min(best.end_offset, _intact_end_offset(report)) if may_have_diverged else best.end_offset
-        losses.append(range(max(proven_end_offset, best.start_offset), report.expected_end_offset))
-    start_offset = min((loss.start for loss in losses if loss), default=0)
-    return range(start_offset, max((loss.stop for loss in losses if loss), default=0))
-
-
-def _intact_end_offset(report: LogReport) -> int:
-    """Returns where a log's lost records begin. That is unknown if older files, which reach as far, have replaced them."""
-    return report.end_offset if report.end_offset < report.expected_end_offset else report.start_offset
 
 
 def observe_incomplete_logs(image: MetadataImage, request: BrokerHeartbeat) -> list[ObservedEvent]:

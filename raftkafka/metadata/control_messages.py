@@ -94,6 +94,16 @@ class LogReport:
     """Whether the replica cannot fetch its records again, because the leader lacks some that it can read."""
     expected_last_epoch: int = 0
     """If the log has lost its last records, the leader epoch in which it had ended. It is 0 if that is unknown."""
+    recent_epochs: tuple[tuple[int, int], ...] = ()
+    """The (epoch, offset) of the last record below the high watermark, and of the first record of each later epoch.
+
+    The first epoch is -1 if the log has no record there. After a kill, the high watermark is some seconds old.
+    """
+
+    @property
+    def final_epoch(self) -> int:
+        """The leader epoch in which the log had ended, including any lost records."""
+        return max(self.last_epoch, self.expected_last_epoch) if self.expected_end_offset else self.last_epoch
 
 
 @attrs.frozen(kw_only=True)

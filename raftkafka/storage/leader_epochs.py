@@ -43,6 +43,10 @@ class LeaderEpochCache:
         index = bisect_right(self._start_offsets, offset)
         return self._epochs[index - 1] if index else UNDEFINED_EPOCH
 
+    def entries_from(self, offset: int) -> list[tuple[int, int]]:
+        """Returns the epoch at `offset` with that offset, and then the later epochs with their start offsets."""
+        return [(self.epoch_at(offset), offset), *(entry for entry in self._epochs_with_records() if entry[1] > offset)]
+
     def agrees_with(self, epoch: int, offset: int) -> bool:
         """Returns whether the record at `offset` can have this epoch. No checksum covers the epoch of a batch."""
         return self.epoch_at(offset) in (epoch, UNDEFINED_EPOCH)

@@ -208,6 +208,32 @@ def test_partition_whose_acknowledged_records_are_on_no_replica_waits_for_the_op
     cluster.wait_healed()
 
 
+def test_operator_chooses_between_diverging_logs_if_neither_is_known_to_be_committed(own_cluster: Start) -> None:
+    cluster = own_cluster()
+    cluster.create_topic("t", replicas=2, config={"min.insync.replicas": "2"})
+    produce(cluster, "t", VALUES[:30])
+    older, newer = cluster.partition_view("t").replicas
+    cluster.stop(newer)
+    for node_id, other_id, value in ((older, newer, b"older"), (newer, older, b"newer")):
+        producer = Producer({"bootstrap.servers": cluster.bootstrap, "acks": 1})
+        producer.produce("t", value)
+        assert producer.flush(TIMEOUT_S) == 0
+        cluster.stop(node_id)
+        cluster.start(other_id)
+    wait_until(lambda: cluster.partition_view("t").leader_id == older, what="the last leader")
+    cluster.stop(older)
+    for node_id in (older, newer):  # The nodes take their files for copies.
+        (cluster.node(node_id).data_dir / ".kafka_cleanshutdown").unlink()
+        (cluster.node(node_id).data_dir / "meta.properties").touch()
+    cluster.start(older, newer)
+    reason = f"the log on node {newer} diverges from that on node {older}"
+    wait_until(lambda: reason in status_of(cluster.layout).text, what="the status")
+    cluster.stop(newer)
+    run_advised_election(cluster, loss=f"Node {older} would lead.")
+    cluster.start(newer)
+    assert consume(cluster, "t", 31) == [*VALUES[:30], b"older"]
+
+
 def test_status_says_what_an_election_without_a_stopped_replica_would_lose(own_cluster: Start) -> None:
     cluster = own_cluster()
     leader, follower = with_stale_follower(cluster)

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from raftkafka.base.ids import LOST_DIRECTORY_ID, NO_NODE, DirectoryId, NodeId
-from raftkafka.controller.unclean_recovery import lost_offsets
+from raftkafka.controller.log_comparison import lost_offsets
 from raftkafka.metadata.control_messages import AssignedReplica, AssignReplicas, LogReport
 from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest
 from raftkafka.protocol.messages.unregister_broker import UnregisterBrokerRequest
@@ -116,6 +116,56 @@ def test_only_records_of_the_lost_epoch_replace_a_lost_end(world: World, winner:
     of_log = partial(LogReport, topic_id=world.key("t").topic_id, partition=0)
     reports = {1: of_log(end_offset=50, last_epoch=1, expected_end_offset=100, expected_last_epoch=3), 2: of_log(**winner)}
     assert lost_offsets(reports, 2) == lost
+
+
+def log_of(*epochs: tuple[int, int], end_offset: int) -> dict[str, Any]:
+    """Describes a log by its last committed record and the first record of each later epoch, as (epoch, offset)."""
+    return {"recent_epochs": epochs, "last_epoch": epochs[-1][0], "end_offset": end_offset}
+
+
+def compare(world: World, *logs: dict[str, Any]) -> None:
+    """Lets the brokers report these logs, after the first report has raised the partition's leader epoch above theirs."""
+    report(world, 1, last_epoch=3)
+    for node_id, log in enumerate(logs, start=1):
+        world.heartbeat(node_id)
+        report(world, node_id, **log)
+
+
+@pytest.mark.parametrize(
+    ("last_leader", "second", "third", "leader"),
+    [
+        (log_of((1, 9), end_offset=10), log_of((1, 4), (2, 5), end_offset=12), log_of((1, 4), end_offset=5), 1),
+        (log_of((-1, -1), end_offset=0), log_of((1, 4), (2, 5), end_offset=12), log_of((1, 9), end_offset=10), 3),
+        (log_of((1, 4), end_offset=10), log_of((1, 4), (2, 5), end_offset=12), log_of((1, 4), end_offset=10), NO_NODE),
+        (log_of((1, 4), end_offset=10), log_of((2, 6), end_offset=12), log_of((1, 4), end_offset=10), 2),
+        (log_of((1, 4), (2, 5), end_offset=7), log_of((1, 4), (2, 5), end_offset=12), log_of((1, 4), end_offset=10), 2),
+        (log_of((1, 4), (2, 5), end_offset=7), log_of((1, 9), end_offset=10), log_of((1, 9), end_offset=10), 1),
+        (log_of((1, 4), end_offset=5), log_of((1, 2), (2, 5), end_offset=12), log_of((1, 2), end_offset=3), 2),
+        (log_of((1, 3), (2, 4), end_offset=5), log_of((1, 1), (3, 5), end_offset=12), log_of((1, 1), end_offset=3), NO_NODE),
+        (log_of((1, 4), end_offset=10), {"last_epoch": 2, "end_offset": 12}, log_of((1, 4), end_offset=5), 2),
+    ],
+    ids=[
+        "the last leader has committed the older epoch",
+        "a follower knows that the older epoch is committed",
+        "no replica knows which epoch is committed",
+        "the newer epoch is committed",
+        "the last leader has the newer epoch",
+        "an unclean election has given up the older epoch",
+        "the logs do not diverge",
+        "the newest log lacks an epoch",
+        "an earlier release reports no epochs",
+    ],
+)
+def test_diverging_logs_need_evidence(world: World, last_leader: dict, second: dict, third: dict, leader: int) -> None:
+    compare(world, last_leader, second, third)
+    assert world.partition("t").leader == leader
+
+
+def test_operator_keeps_the_older_epoch_by_stopping_the_other_replica(world: World) -> None:
+    compare(world, log_of((1, 4), end_offset=10), log_of((1, 4), (2, 5), end_offset=12), log_of((1, 4), end_offset=8))
+    world.kill(2)
+    world.call(ElectLeadersRequest(election_type=1, topic_partitions=None, timeout_ms=0))
+    assert world.partition("t").leader == 1
 
 
 def test_election_waits_for_the_best_log_while_its_broker_is_fenced(world: World) -> None:

@@ -75,4 +75,5 @@ class LogReporter:
             unreadable_count=sum(hole.end_offset - max(hole.start_offset, log.log_start_offset) for hole in log.damage.holes),
             is_damaged=log.damage.is_damaged,
             awaits_consent=partition.refetch is not None and partition.refetch.awaits_consent,
+            recent_epochs=tuple(log.epochs.entries_from(partition.high_watermark - 1)),
         )

@@ -19,8 +19,9 @@ from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.decision import Decision
 from raftkafka.controller.election import Election, PartitionTarget, change_partition
 from raftkafka.controller.leader_changes import active_brokers, may_lead, observe_changes
+from raftkafka.controller.log_comparison import best_logs
 from raftkafka.controller.policy import TopicPolicy
-from raftkafka.controller.unclean_recovery import LogReports, best_logs
+from raftkafka.controller.unclean_recovery import LogReports
 from raftkafka.metadata.damage_marks import Mark, mark_record
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import ConfigRecord, PartitionChangeRecord, Record

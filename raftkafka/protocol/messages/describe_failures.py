@@ -35,6 +35,12 @@ class UnreadableOffsets:
 
 
 @struct
+class EpochStart:
+    epoch: int = field(INT32, "0+")
+    start_offset: int = field(INT64, "0+")
+
+
+@struct
 class NotableLog:
     """A log of the broker. The offsets are those of a `LogReport`."""
 
@@ -49,6 +55,7 @@ class NotableLog:
     open_transaction_offsets: list[int] = field(array(INT64), "0+")
     """The first offset of each transaction that would be open if this log led."""
     expected_last_epoch: int = field(INT64, "0+", tag=0)
+    recent_epochs: list[EpochStart] = field(array(EpochStart), "0+", tag=1)
 
 
 @message("0", flexible="0+")

@@ -197,6 +197,7 @@ class Action(enum.StrEnum):
 
     WAIT_UNTIL_HEALTHY = "wait until the running replicas are the ISR"
     READ = "let a consumer try to read the partition"
+    COMMIT_TAIL = "let a consumer read the batches with acks=1 that the leader has committed"
     THROTTLE = "throttle the replicas that are out of sync"
     EXPIRE = "let retention delete the oldest segments"
     FILL_DISKS = "leave each disk just enough space for the batches that it lacks"

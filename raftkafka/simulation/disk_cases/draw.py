@@ -78,6 +78,8 @@ PLACES_TO_COPY: Mapping[Place, int] = {**_FILES, Place.SEGMENT: 10, Place.PARTIT
 SHUTDOWNS: Mapping[Shutdown, int] = {Shutdown.GRACEFUL: 4, Shutdown.KILL: 4, Shutdown.POWER_FAILURE: 2}
 START_GAPS_MS = (0, 0, 300, 2_000, 6_000)
 """The longest gap exceeds a broker's session, so the controller has to decide without the nodes that start later."""
+CHECKPOINT_WAIT_MS = 5_500
+"""A broker has then stored its high watermark. Before that, a kill can destroy the evidence of a commit, and the operator must decide."""
 
 _FROM_PEER = (Operation.COPY_FROM_PEER, Operation.COPY_OVER_FROM_PEER)
 _FROM_BACKUP = (Operation.RESTORE, Operation.RESTORE_OVER)
@@ -87,6 +89,8 @@ _REMOVALS = (Operation.REMOVE, Operation.MOVE_AWAY, Operation.MOVE_BESIDE, Opera
 def draw_case(seed: int) -> Case:
     """Returns the case of a seed."""
     rng = random.Random(f"{seed}/disk-case")
+    if random.Random(f"{seed}/late-commit").random() < 0.04:  # This choice has its own generator, so that saved seeds keep their cases.
+        return attrs.evolve(_after_late_commit(_layout(seed, rng), rng), later_steps=_later_steps(rng))
     situations: Mapping[Callable[[Case, random.Random], Case], int] = {
         _ordinary: 40,
         _during_reassignment: 16,
@@ -186,6 +190,26 @@ def _with_diverging_log(layout: Case, rng: random.Random) -> Case:
     steps = [*_history(layout, rng, damages), *_stops(layout.replicas, rng), *damages, *_starts(layout.replicas, rng), Action.RECOVER]
     steps += [Write(batch_count=rng.choice((1, 5, 30))), *_undoing([rng.choice(damages)], rng)]
     return _case(layout, _without_power_failures(steps))
+
+
+def _after_late_commit(layout: Case, rng: random.Random) -> Case:
+    """A leader commits its tail of an older epoch, and writes nothing. A replica that is down has an uncommitted tail of a newer epoch.
+
+    This is figure 8 of the Raft paper. The other two replicas then return as copies, or with damage.
+    """
+    leader, diverged, follower = rng.sample(range(1, 6), 3)
+    layout = attrs.evolve(layout, node_count=5, replicas=(leader, diverged, follower), min_isr=2)
+    steps = [*_history(layout, rng, ()), MoveLeader(node_id=leader), Stop(node_ids=(follower,), shutdown=Shutdown.GRACEFUL)]
+    for node_id in (leader, diverged):
+        tail = WriteUncommitted(node_id=node_id, batch_count=rng.choice((1, 4, 12)))
+        steps += [Action.WAIT_UNTIL_HEALTHY, tail, *_stops([node_id], rng)]
+    steps += [Start(node_ids=(leader, follower)), Action.WAIT_UNTIL_HEALTHY, Wait(duration_ms=CHECKPOINT_WAIT_MS), Action.COMMIT_TAIL]
+    steps += [*_stops([leader, follower], rng), Backup()]
+    for node_id in (leader, follower):
+        copy = Damage(node_id=node_id, operation=Operation.RESTORE, place=Place.NODE)
+        damages = _partition_damages(attrs.evolve(layout, replicas=(node_id,)), rng)
+        steps += rng.choice(([copy], [copy], damages))
+    return _case(layout, _without_power_failures([*steps, *_starts(layout.replicas, rng)]))
 
 
 def _with_second_outage(case: Case, rng: random.Random) -> Case:

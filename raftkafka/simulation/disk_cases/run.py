@@ -188,6 +188,8 @@ class CaseRun:
                 self._admin.require_health("before the damage")
             case Action.READ:
                 self.read(reads_committed=False, patience_ms=GLANCE_MS)
+            case Action.COMMIT_TAIL:
+                self._commit_tail()
             case Action.THROTTLE:
                 self._admin.configure("follower.replication.throttled.rate", THROTTLE_BYTES_PER_SECOND)
                 self._admin.configure("follower.replication.throttled.replicas", "*", topic=TOPIC)
@@ -202,6 +204,14 @@ class CaseRun:
                 self._replicas.note_recovery()
             case _:
                 assert_never(action)
+
+    def _commit_tail(self) -> None:
+        """Counts each batch with acks=1 that a consumer receives as acknowledged, because it is below the high watermark."""
+        reading = self.read(reads_committed=False, patience_ms=GLANCE_MS)
+        for batch in reading.batches:
+            if batch.id in self._replicas.uncommitted:
+                self._replicas.uncommitted.remove(batch.id)
+                self.ledger.acknowledged(batch.id)
 
     def _expire(self) -> None:
         for retention_bytes in (2 * self.case.segment_bytes, -1):

@@ -128,7 +128,7 @@ def test_mark_of_an_earlier_release_does_not_outlive_the_damage(state: int, form
     world = filled()
     stop(world, "stopped")
     header, row = struct.iter_unpack("=11Q", world.disk.read_file(f"data/{BOUNDS_FILE}"))
-    words = (int.from_bytes(format_name), *header[1:word_count], *row[:3], state, *row[4:word_count])
+    words = (int.from_bytes(format_name), *header[1:3], *[0] * (word_count - 3), *row[:3], state, *row[4:word_count])
     world.disk.replace_file(f"data/{BOUNDS_FILE}", struct.pack(f"={len(words)}Q", *words))
     world.restart()
     assert "log-rescanned" in [event.kind for event in world.observed]
@@ -387,6 +387,22 @@ def test_transaction_keeps_its_outcome_when_the_segment_of_its_marker_is_removed
         assert world.give_up_holes() == [(2, 3)]
         assert read_committed(world) == [b"first" if outcome is ControlType.COMMIT else b"second"]
         stop(world, how)
+
+
+@pytest.mark.parametrize("how", STOPS)
+def test_transaction_index_is_rebuilt_if_no_checksum_confirms_it(how: str) -> None:
+    world = LogWorld()
+    world.manager.registered(5)
+    write_transaction(world, b"aborted", ControlType.ABORT, sequence=0)
+    path = world.log.segments.active.transaction_index.path
+    world.log.roll()
+    write_transaction(world, b"committed", ControlType.COMMIT, sequence=1)
+    world.flush()
+    stop(world, how)
+    for removed in (path, f"data/{BOUNDS_FILE}"):
+        world.disk.remove_externally(removed)
+    world.restart()
+    assert read_committed(world) == [b"committed"]
 
 
 def test_stray_log_gets_the_transaction_index_of_a_missing_segment() -> None:

@@ -65,6 +65,9 @@ def require_bounds(log: PartitionLog, expected: Expectation) -> None:
 def requiring_consistency(log: PartitionLog, expected: Expectation, *, with_epochs: bool) -> Generator[int, None, None]:
     """Raises `CorruptRecord` unless the segments fit together, and the derived state matches them. Raises `DiskError`."""
     recorded = expected.bounds
+    # After a power failure no checksum is current, and a scan of every log would take too long.
+    if recorded.index_checksum == 0 and not expected.may_be_torn and log.size_bytes:
+        raise CorruptRecord("no checksum of the transaction indexes is recorded in this log directory")
     if recorded.index_checksum not in (0, log.segments.index_checksum(recorded.start_offset)):
         raise CorruptRecord("the transaction indexes have another checksum than they had")
     if not (yield from _segments_fit(log)):

@@ -367,3 +367,17 @@ def test_power_may_fail_at_any_operation(first_seed: int, step: int) -> None:
             assert not [name for name in world.files() if name.endswith((".cleaned", ".replaced", ".swap"))]
             world.clean()
     assert position > 20
+
+
+def test_deleted_key_does_not_return_if_the_cleaner_offset_is_too_high() -> None:
+    """The checkpoint may be corrupt, or an operator may have restored the segments from before a compaction."""
+    world = CompactWorld()
+    world.append((b"deleted", b"value"))
+    world.append((b"deleted", None))
+    world.log.roll()
+    world.log.clean_end_offset = world.log.log_end_offset
+    for _ in range(2):
+        world.append((b"other", b"value"))
+        assert world.clean()
+        world.pass_time(DELETE_RETENTION_MS)
+    assert world.last_values() == {b"other": b"value"}

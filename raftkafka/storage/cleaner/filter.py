@@ -3,7 +3,7 @@
 Invariants
 - A record survives if the offset map has no later record with its key, unless it is a tombstone whose delete horizon has passed. Surviving
   records keep their offsets, order and timestamps. Batches beyond the range of the offset map are unchanged.
-- A tombstone gets its delete horizon (`delete.retention.ms` from now) in the first round that sees it, which is the round that removes the
+- A tombstone gets its delete horizon (`delete.retention.ms` from now) only in a round whose offset map has it, which removes the
   older values. A later round removes the tombstone. So a consumer that reads to the end within that time sees the deletion.
 - A batch with unreadable records is unchanged.
 - Some batch headers always survive, without records if necessary: the last batch of a segment group (it preserves the end offset), the
@@ -155,18 +155,18 @@ class BatchFilter:
             return batch
         yield StepCost(len(plain) // BYTES_PER_COST_US)
         kept: list[KeyedRecord] = []
-        with_tombstones = False
+        has_mapped_tombstone = False
         for count, record in enumerate(keyed_records(plain, header), 1):
             key = record.key
             if key is not None and latest.get(key, -1) <= record.offset and (record.has_value or tombstones_stay):
                 kept.append(record)
-                with_tombstones = with_tombstones or not record.has_value
+                has_mapped_tombstone = has_mapped_tombstone or (not record.has_value and key in latest)
             if count % RECORDS_PER_STEP == 0:
                 yield StepCost(RECORDS_PER_STEP * RECORD_COST_US)
         yield StepCost(header.record_count % RECORDS_PER_STEP * RECORD_COST_US)
         if not kept:
             return b""
-        new_horizon_ms = self._new_horizon_ms if with_tombstones and horizon_ms is None else None
+        new_horizon_ms = self._new_horizon_ms if has_mapped_tombstone and horizon_ms is None else None
         if len(kept) == header.record_count and new_horizon_ms is None:
             return batch
         return batch_of(kept, plain, header, new_horizon_ms=new_horizon_ms)

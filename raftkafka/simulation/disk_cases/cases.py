@@ -51,13 +51,14 @@ class Place(enum.StrEnum):
     PARTITION_CHECKPOINT = "a checkpoint"
     PARTITION = "the directory"
     NODE_CHECKPOINT = "a file at the top of the log directory"
+    LOG_BOUNDS = "log-bounds"
     METADATA_FILE = "a file of the metadata log"
     METADATA_LOG = "the metadata log"
     NODE = "the whole log directory"
 
     @property
     def is_in_partition(self) -> bool:
-        return self not in (Place.NODE_CHECKPOINT, Place.METADATA_FILE, Place.METADATA_LOG, Place.NODE)
+        return self not in (Place.NODE_CHECKPOINT, Place.LOG_BOUNDS, Place.METADATA_FILE, Place.METADATA_LOG, Place.NODE)
 
 
 class Shutdown(enum.StrEnum):

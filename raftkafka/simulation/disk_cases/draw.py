@@ -132,6 +132,8 @@ def _layout(seed: int, rng: random.Random) -> Case:
 
 def _ordinary(layout: Case, rng: random.Random) -> Case:
     damages = _damages(layout, rng)
+    if random.Random(f"{layout.seed}/bounds").random() < 0.15:  # The broker must find the other damage without its main evidence.
+        damages.append(Damage(node_id=damages[0].node_id, operation=Operation.REMOVE, place=Place.LOG_BOUNDS))
     steps = [*_history(layout, rng, damages), *_outage(layout, rng, damages)]
     return _case(layout, steps + _undoing(damages, rng) if rng.random() < 0.2 else steps)
 

@@ -168,6 +168,8 @@ def _paths(damage: Damage, existing: Sequence[str]) -> list[str]:
             return whole(partition)
         case Place.NODE_CHECKPOINT:
             return one_of(LOG_DIR)
+        case Place.LOG_BOUNDS:
+            return one_of(LOG_DIR, "/log-bounds")
         case Place.METADATA_FILE:
             return one_of(METADATA_LOG)
         case Place.METADATA_LOG:

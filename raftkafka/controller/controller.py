@@ -61,7 +61,7 @@ from raftkafka.controller.topics.creation import decide_create_partitions, decid
 from raftkafka.controller.topics.deletion import decide_delete_topics
 from raftkafka.controller.topics.elect_leaders import decide_elect_leaders
 from raftkafka.controller.topics.reassignment import decide_alter_reassignments, list_reassignments
-from raftkafka.controller.unclean_recovery import LogReports
+from raftkafka.controller.unclean_recovery import LogReports, decide_outdated_metadata
 from raftkafka.metadata.configs import CLUSTER_DEFAULT, ResourceType
 from raftkafka.metadata.control_messages import (
     AllocateProducerIds,
@@ -198,6 +198,10 @@ class QuorumController:
         for node_id, (incarnation_id, lost_ms) in lost.items():
             if now_ms < lost_ms + self._settings.broker_session_timeout_ms:
                 self.broker_lost(node_id, incarnation_id, now_ms)
+
+    def distrust_metadata(self, now_ms: int) -> None:
+        """Handles an election after which the metadata may be outdated. Call it before the controller handles a request."""
+        self._append_decision(decide_outdated_metadata(self._pending, self._settings), now_ms)
 
     def predecessor_unreachable(self, node_id: NodeId, now_ms: int) -> None:
         """Fences the previous controller's broker immediately, because every voter that elected this one has lost its connections to it.

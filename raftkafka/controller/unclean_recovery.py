@@ -1,7 +1,8 @@
 """Unclean recovery (KIP-966): if no replica is known to have all committed records, the controller compares the logs and elects the best.
 
 A partition with an empty ISR and ELR normally waits for its last known leader. If that replica reports an incomplete log, all replicas
-become the last known ELR. Each of them then reports the end of its log in its heartbeats, until the partition has a leader.
+become the last known ELR. Each of them then reports the end of its log in its heartbeats, until the partition has a leader. The
+same happens to every partition if the metadata may be outdated.
 
 Invariants
 - The election waits for every registered member of the last known ELR, because any of them may be the only one with a committed record.
@@ -24,6 +25,7 @@ from raftkafka.controller.election import Election, PartitionTarget, change_part
 from raftkafka.controller.leader_changes import active_brokers, may_lead, observe_changes
 from raftkafka.controller.log_comparison import best_logs, lost_offsets
 from raftkafka.controller.policy import TopicPolicy
+from raftkafka.controller.producer_ids import skip_producer_ids
 from raftkafka.metadata.control_messages import BrokerHeartbeat, LogReport
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import PartitionChangeRecord, PartitionRecord
@@ -105,6 +107,25 @@ def decide_log_reports(image: MetadataImage, request: BrokerHeartbeat, reports: 
         if change is not None:
             changes.append(change)
     return Decision(records=changes, observed=[*events, *observe_changes(image, changes)])
+
+
+def decide_outdated_metadata(image: MetadataImage, settings: BrokerSettings) -> Decision:
+    """Starts an unclean recovery of each replicated partition, unless its topic allows unclean elections.
+
+    A lost end of the metadata log may have removed a replica from the ISR. As the leader, that replica would drop committed records. It
+    could also use a leader epoch again, so that no follower notices where its log diverges.
+    """
+    policy = TopicPolicy(image, settings)
+    changes = []
+    for key, partition in image.topics.partitions():
+        if len(partition.replicas) == 1 or policy.unclean_election(image.topics.by_id[key.topic_id].name):
+            continue
+        last_leader = (partition.leader, *partition.last_known_elr)[-1]
+        candidates = tuple(sorted(partition.replicas, key=lambda node_id: node_id == last_leader))
+        changes.append(
+            PartitionChangeRecord(topic_id=key.topic_id, partition=key.partition, leader=NO_NODE, isr=(), elr=(), last_known_elr=candidates)
+        )
+    return Decision(records=[*changes, skip_producer_ids(image)], observed=[observed("metadata-may-be-outdated", partitions=len(changes))])
 
 
 def decide_raised_epochs(image: MetadataImage, request: BrokerHeartbeat) -> Decision:

@@ -80,6 +80,8 @@ class LeadershipGained:
     """The previous leader, if it is known. See `lease.predecessor`."""
     predecessor_is_unreachable: bool = False
     """Whether every voter that elected this leader has lost its connections to the predecessor."""
+    may_lack_entries: bool = False
+    """Whether a majority of the voters was rejoining. They may all have forgotten a committed entry, for example as restored backups."""
 
 
 @attrs.frozen

@@ -162,10 +162,11 @@ def become_leader(state: RaftState, now_ms: int, *, is_unanimous: bool = False) 
     KIP-595).
     """
     assert isinstance(state.role, Candidate)
+    rejoining_count = len(state.role.rejoining_votes) + state.is_rejoining
     if state.is_rejoining:
         rejoining.end(state, voted_for=state.node_id)
     is_unreachable = state.role.leader_is_unreachable and leader_is_unreachable(state)
-    gained = LeadershipGained(state.epoch, state.log.end_offset, predecessor(state), is_unreachable)
+    gained = LeadershipGained(state.epoch, state.log.end_offset, predecessor(state), is_unreachable, rejoining_count >= state.majority)
     state.failed_rounds = state.votes_without_leader = 0
     state.role = new_leader(state, now_ms, election_ms=now_ms - state.role.started_ms)
     state.role.is_unanimous = is_unanimous

@@ -51,3 +51,16 @@ def test_producer_ids_that_a_restored_metadata_log_may_lack_are_skipped(world: W
     assert world.image.next_producer_id == 0
     world.register(1, is_copy=True)
     assert world.image.next_producer_id > 1_000_000
+
+
+def test_outdated_metadata_elects_no_member_of_the_isr_without_a_comparison() -> None:
+    world = World().join(1, 2, 3)
+    world.create("t", [(1, 2, 3)])
+    world.create("single", [(1,)])
+    next_producer_id = world.image.next_producer_id
+    world.controller.distrust_metadata(world.now_ms)
+    world.commit()
+    world.heartbeat(1)
+    assert world.partition("t").awaits_log_comparison and world.partition("t").last_known_elr == (2, 3, 1)
+    assert world.partition("single").leader == 1
+    assert world.image.next_producer_id > next_producer_id

@@ -111,6 +111,18 @@ def test_stray_log_of_one_node_restores_a_deleted_topic() -> None:
     assert not run(Write(batch_count=8), MoveLeader(node_id=2), Write(batch_count=8), RestoreStrayLog(node_id=3)).consents
 
 
+def test_restored_voters_elect_no_replica_that_had_left_the_isr() -> None:
+    """Node 1 misses the later writes, and only node 2 has them. The two voters that knew this get their older metadata back."""
+    writes = (Write(batch_count=3), Backup(), kill(1), Action.WAIT_UNTIL_HEALTHY, Write(batch_count=8))
+    restores = (
+        Damage(node_id=3, operation=Operation.RESTORE, place=Place.NODE),
+        Damage(node_id=2, operation=Operation.RESTORE, place=Place.METADATA_LOG),
+        Damage(node_id=2, operation=Operation.RESTORE, place=Place.NODE_CHECKPOINT, which=0.45),
+    )
+    finished = run(*writes, shut_down(2, 3), *restores, start(*NODES), replicas=(1, 2))
+    assert "      data/quorum-checkpoint" in finished.story and not finished.consents
+
+
 def test_node_from_a_snapshot_does_not_truncate_an_intact_replica() -> None:
     writes = (Write(batch_count=3), Backup(), Write(batch_count=8))
     restore = Damage(node_id=1, operation=Operation.RESTORE, place=Place.NODE)

@@ -114,6 +114,8 @@ class MetadataPublisher:
             self._components.controller.gained_leadership(
                 gained.epoch, self._components.services.image, now_ms, self._predecessor(gained, now_ms)
             )
+            if gained.may_lack_entries:
+                self._components.controller.distrust_metadata(now_ms)
             if gained.predecessor is not None and gained.predecessor_is_unreachable:
                 self._components.controller.predecessor_unreachable(gained.predecessor.node_id, now_ms)
             moved = True

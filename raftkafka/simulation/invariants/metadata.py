@@ -134,7 +134,8 @@ def elr_keeps_min_isr(
     name: str, before: PartitionRegistration, after: PartitionRegistration, min_isr: int, restarted: Mapping[NodeId, bool]
 ) -> Breach | None:
     """The ISR and the ELR together keep at least min.insync.replicas members, unless a member restarts after an unclean shutdown, is
-    unregistered, or is removed by a reassignment. If both are empty, the metadata records the last known leader.
+    unregistered, or is removed by a reassignment. If both are empty, the metadata records the last known leader, or the controller
+    compares the logs of all replicas.
 
     Vanlightly's specification records min.insync.replicas members in that case, while Apache Kafka 4.x and this project record only the
     last leader. Only single changes are checked: a node that is catching up may apply several at once, and an earlier one may have removed
@@ -147,7 +148,7 @@ def elr_keeps_min_isr(
     if not members and not after.last_known_elr:
         return Breach(phrase("violations.none-eligible", name=name), text_of(before), text_of(after))
     one_change = after.partition_epoch == before.partition_epoch + 1
-    if not one_change or len(members) >= min(min_isr, len(after.replicas)) or is_unclean(after):
+    if not one_change or len(members) >= min(min_isr, len(after.replicas)) or is_unclean(after) or after.awaits_log_comparison:
         return None
     lost = [
         member

@@ -230,7 +230,10 @@ def diverging_epoch(partition: Partition, context: FetchContext, requested: Fetc
         # Compaction may have left a gap before the first known epoch. Nothing shows that the follower's records there were committed.
         end_offset = min(end_offset, log.log_start_offset)
         progress = None if partition.leader is None else partition.leader.followers.get(NodeId(context.replica_id))
-        if requested.high_watermark < requested.fetch_offset == end_offset and (progress is None or progress.log_end_offset < end_offset):
+        has_uncommitted_tail = requested.high_watermark < requested.fetch_offset == end_offset
+        # Committed records diverge only after an unclean election. The follower would keep those that this log has lost, but not deleted.
+        keeps_given_up_records = log.deleted_end_offset < end_offset < requested.high_watermark
+        if (has_uncommitted_tail or keeps_given_up_records) and (progress is None or progress.log_end_offset < end_offset):
             # The follower must restart its log before its fetches count. Otherwise it could be elected with records that diverge.
             raise ApiError(ErrorCode.OFFSET_OUT_OF_RANGE, f"{partition} has deleted the records that would verify the follower's log")
     return (epoch, end_offset) if epoch < last_fetched_epoch or end_offset < requested.fetch_offset else None

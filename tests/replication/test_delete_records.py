@@ -191,3 +191,18 @@ def test_empty_follower_joins_when_the_log_starts_inside_a_batch(offset: int) ->
     log = world[3].partition().log
     assert log.first_batch_offset() == 2
     assert world[3].values() == world[1].values()
+
+
+def test_follower_whose_committed_records_diverge_keeps_none_before_the_later_start_of_the_leader() -> None:
+    """An unclean election has given up some of the follower's records, and the leader has lost those that would show which."""
+    world = World()
+    world.seed(1, (1, "abcdef"))
+    world.seed(2, (2, "wxyz"), start_offset=4)
+    world.partition_network((1, 2))
+    world.create_topic(2, 1, isr=(2,), epoch=2)
+    world[1].partition().high_watermark = 6
+    world[2].partition().log.deleted_end_offset = 0
+    world.heal()
+    world.advance(1_000)
+    assert world[1].values() == list("wxyz")
+    assert world[1].disk.exists(f"{world[1].partition().log.directory}.1-stray")

@@ -15,7 +15,7 @@ import pytest
 from raftkafka.base.ids import DirectoryId, NodeId
 from raftkafka.base.scheduler import run_to_completion
 from raftkafka.server.disk import PosixDisk
-from raftkafka.storage.checkpoints import RECOVERY_POINT_FILE
+from raftkafka.storage.checkpoints import CLEAN_SHUTDOWN_FILE, RECOVERY_POINT_FILE
 from raftkafka.storage.damage.markers import marker_of
 from raftkafka.storage.directories.meta_properties import MetaProperties, write_meta_properties
 from raftkafka.storage.log_manager import LogManager
@@ -126,6 +126,18 @@ def test_copy_of_a_stopped_node_lets_the_controller_check_its_broker_epoch(node:
     node.stop()
     restore(node)
     assert node.start().previous_broker_epoch == 17
+
+
+def test_clean_shutdown_marker_of_another_process_does_not_vouch_for_a_copy(node: Node) -> None:
+    """`cp -a backup/* data/` leaves that marker in place, because its name begins with a dot."""
+    node.stop()
+    node.back_up()
+    node.start()
+    node.run(23)
+    node.stop()
+    (node.backup / CLEAN_SHUTDOWN_FILE).unlink()
+    overwrite_in_place(node)
+    assert node.start().previous_broker_epoch == -1
 
 
 def test_copy_is_recognized_after_a_reboot(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:

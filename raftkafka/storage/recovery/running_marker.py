@@ -79,7 +79,7 @@ class RunningMarker:
         self.is_copy = False
         """Whether a directory is a copy, or was left by a killed process of a release that cannot show otherwise."""
         self.is_copy_of_running_node = False
-        """Whether the original was still running when it was copied. A clean shutdown marker in the copy then describes other logs."""
+        """Whether the original ran during the copy or between two of its parts. A clean shutdown marker then describes other logs."""
         self._disk = disk
         self._directories = directories
         self._unsafe_ignore_reboot = Rule.DETECT_REBOOTS in disabled_rules
@@ -97,7 +97,8 @@ class RunningMarker:
             if marker.is_copy or (marker.stamps is None and self._is_same_boot(marker) and not directory.clean):
                 self._markers[directory] = attrs.evolve(marker, is_copy=True)
                 self.is_copy = True
-                self.is_copy_of_running_node |= not marker.is_stopped
+                has_foreign_shutdown = directory.clean and directory.clean_broker_epoch != marker.broker_epoch
+                self.is_copy_of_running_node |= not marker.is_stopped or has_foreign_shutdown
 
     def killed_epoch(self) -> int:
         """Returns the broker epoch of the previous process if it was killed without losing data, or -1 if data may be missing."""

@@ -16,6 +16,7 @@ Sources: KIP-631, KIP-841, KIP-966; Apache Kafka's ClusterControlManager, Broker
 
 from __future__ import annotations
 
+import random
 from collections.abc import Sequence
 
 import attrs
@@ -56,7 +57,7 @@ def current_registration(image: MetadataImage, node_id: NodeId, broker_epoch: in
 
 
 def decide_register(
-    image: MetadataImage, request: RegisterBroker, sessions: BrokerSessions, settings: BrokerSettings, now_ms: int
+    image: MetadataImage, request: RegisterBroker, sessions: BrokerSessions, settings: BrokerSettings, rng: random.Random, now_ms: int
 ) -> Decision:
     """Registers a broker. A `broker_epoch` of -1 in the reply is a placeholder, which the controller replaces with the entry's offset.
 
@@ -94,7 +95,7 @@ def decide_register(
         image, before = decide_correlated_failure(image, request.node_id, sessions, settings, now_ms)
     is_copy = unclean and request.may_be_copy
     changes = changes_without(image, settings, request.node_id, unclean=unclean, is_copy=is_copy)
-    skipped = [skip_producer_ids(image)] if is_copy else []  # The metadata log may be a copy too.
+    skipped = [skip_producer_ids(image, rng)] if is_copy else []  # The metadata log may be a copy too.
     return Decision(
         reply=RegisterBrokerReply(session_timeout_ms=settings.broker_session_timeout_ms),
         records=[*before.records, *changes, *skipped, _registration_record(request, broker_epoch=-1, fenced=True)],

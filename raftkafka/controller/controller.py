@@ -201,7 +201,7 @@ class QuorumController:
 
     def distrust_metadata(self, now_ms: int) -> None:
         """Handles an election after which the metadata may be outdated. Call it before the controller handles a request."""
-        self._append_decision(decide_outdated_metadata(self._pending, self._settings), now_ms)
+        self._append_decision(decide_outdated_metadata(self._pending, self._settings, self._rng), now_ms)
 
     def predecessor_unreachable(self, node_id: NodeId, now_ms: int) -> None:
         """Fences the previous controller's broker immediately, because every voter that elected this one has lost its connections to it.
@@ -326,7 +326,7 @@ class QuorumController:
                 return decide_heartbeat(self._pending, request, self._sessions, self._log_reports, settings, now_ms)
             case RegisterBroker():
                 self._sessions.registration_attempted(request.node_id, request.incarnation_id, image)
-                return decide_register(image, request, self._sessions, settings, now_ms)
+                return decide_register(image, request, self._sessions, settings, self._rng, now_ms)
             case AllocateProducerIds():
                 current_registration(image, request.node_id, request.broker_epoch)
                 return decide_allocate_producer_ids(image, request)

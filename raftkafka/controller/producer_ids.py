@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import random
+
 from raftkafka.base.ids import NO_NODE
 from raftkafka.controller.decision import Decision
 from raftkafka.metadata.control_messages import AllocateProducerIds, AllocateProducerIdsReply
@@ -22,9 +24,11 @@ def decide_allocate_producer_ids(image: MetadataImage, request: AllocateProducer
     return Decision(reply=AllocateProducerIdsReply(first_producer_id=first, count=BLOCK_SIZE), records=[record])
 
 
-def skip_producer_ids(image: MetadataImage) -> ProducerIdsRecord:
+def skip_producer_ids(image: MetadataImage, rng: random.Random) -> ProducerIdsRecord:
     """Returns a record that leaves out the ids which a lost end of the metadata log may have allocated.
 
-    The logs may still know such an id. A leader would then drop the batches of a new producer as duplicates.
+    The logs may still know such an id. A leader would then drop the batches of a new producer as duplicates. The distance is random,
+    because the same backup may be restored again.
     """
-    return ProducerIdsRecord(node_id=NO_NODE, broker_epoch=-1, next_producer_id=image.next_producer_id + SKIPPED_BLOCKS * BLOCK_SIZE)
+    block_count = rng.randrange(SKIPPED_BLOCKS, 1_000 * SKIPPED_BLOCKS)
+    return ProducerIdsRecord(node_id=NO_NODE, broker_epoch=-1, next_producer_id=image.next_producer_id + block_count * BLOCK_SIZE)

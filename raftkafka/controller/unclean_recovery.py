@@ -15,6 +15,8 @@ Invariants
 
 from __future__ import annotations
 
+import random
+
 import attrs
 
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey
@@ -109,7 +111,7 @@ def decide_log_reports(image: MetadataImage, request: BrokerHeartbeat, reports: 
     return Decision(records=changes, observed=[*events, *observe_changes(image, changes)])
 
 
-def decide_outdated_metadata(image: MetadataImage, settings: BrokerSettings) -> Decision:
+def decide_outdated_metadata(image: MetadataImage, settings: BrokerSettings, rng: random.Random) -> Decision:
     """Starts an unclean recovery of each replicated partition, unless its topic allows unclean elections.
 
     A lost end of the metadata log may have removed a replica from the ISR. As the leader, that replica would drop committed records. It
@@ -125,7 +127,8 @@ def decide_outdated_metadata(image: MetadataImage, settings: BrokerSettings) -> 
         changes.append(
             PartitionChangeRecord(topic_id=key.topic_id, partition=key.partition, leader=NO_NODE, isr=(), elr=(), last_known_elr=candidates)
         )
-    return Decision(records=[*changes, skip_producer_ids(image)], observed=[observed("metadata-may-be-outdated", partitions=len(changes))])
+    event = observed("metadata-may-be-outdated", partitions=len(changes))
+    return Decision(records=[*changes, skip_producer_ids(image, rng)], observed=[event])
 
 
 def decide_raised_epochs(image: MetadataImage, request: BrokerHeartbeat) -> Decision:

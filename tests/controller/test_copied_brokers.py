@@ -53,6 +53,16 @@ def test_producer_ids_that_a_restored_metadata_log_may_lack_are_skipped(world: W
     assert world.image.next_producer_id > 1_000_000
 
 
+def test_second_restore_of_the_same_metadata_gives_out_other_producer_ids(world: World) -> None:
+    backup = world.image
+    first_ids = set()
+    for epoch in (2, 3):
+        world.controller.gained_leadership(epoch, backup, world.now_ms)
+        world.controller.distrust_metadata(world.now_ms)
+        first_ids.add(world.controller.pending.next_producer_id)
+    assert len(first_ids) == 2
+
+
 def test_outdated_metadata_elects_no_member_of_the_isr_without_a_comparison() -> None:
     world = World().join(1, 2, 3)
     world.create("t", [(1, 2, 3)])

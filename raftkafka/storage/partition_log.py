@@ -606,7 +606,8 @@ class PartitionLog:
         with _OfflineOnFailure(self):
             if count == len(self._segments):
                 self.roll()
-                self._segments.active.create_file()  # Only this file tells the next startup where the log continues.
+            if not self._segments[count].size_bytes:  # Only its file tells the next startup where the log or a hole begins.
+                self._segments[count].create_file()
             self.advance_log_start(self._segments[count].base_offset)
             for index in range(count):
                 producer_snapshots.delete(self._disk, self.directory, self._segments[index].base_offset)

@@ -194,6 +194,19 @@ def test_segments_that_come_back_after_their_deletion_are_served(how: str) -> No
         stop(world, how)
 
 
+@pytest.mark.parametrize("how", STOPS)
+def test_hole_stays_a_hole_when_the_segments_before_it_are_deleted(how: str) -> None:
+    world = filled()
+    missing = world.log.segments[2]
+    stop(world, "stopped")
+    world.disk.remove_externally(missing.log_path)
+    world.restart()
+    after_retention(world)
+    stop(world, how)
+    world.restart()
+    assert [(hole.start_offset, hole.end_offset) for hole in world.log.damage.holes] == [(missing.base_offset, missing.next_offset)]
+
+
 def test_segment_that_was_only_moved_away_does_not_bring_deleted_records_back() -> None:
     world = filled()
     path = world.log.segments[0].log_path

@@ -88,6 +88,8 @@ class LogManager:
         """
         self.is_copy = False
         """Whether the files are a copy, such as a restored backup (`recovery/running_marker.py`). `identify` sets it."""
+        self.was_shut_down = False
+        """Whether the last process that registered shut down gracefully. `identify` sets it."""
         self.lost = False
         """Whether this process knows that written data may have been lost."""
         self.failure: str | None = None
@@ -201,6 +203,7 @@ class LogManager:
         self._running.identify()
         self.is_copy = self.verification.is_copy = self._running.is_copy
         self.verification.is_live_copy = self._running.is_copy_of_running_node
+        self.was_shut_down = self._running.was_shut_down()
         self.verification.was_killed = self._running.is_from_this_boot()
         epochs = list(dict.fromkeys(directory.clean_broker_epoch for directory in self.placement.directories))
         if len(epochs) == 1 and epochs[0] is not None and not self._running.is_copy_of_running_node:

@@ -140,6 +140,16 @@ def test_clean_shutdown_marker_of_another_process_does_not_vouch_for_a_copy(node
     assert node.start().previous_broker_epoch == -1
 
 
+def test_graceful_shutdown_counts_until_another_process_has_registered(node: Node) -> None:
+    """Only then can the controller tell from the broker epoch that a snapshot of the stopped node was rolled back."""
+    node.stop()
+    for _ in range(2):
+        manager = node.start()
+        assert (manager.was_shut_down, manager.previous_broker_epoch) == (True, 17)
+    node.run(23)
+    assert not node.start().was_shut_down
+
+
 def test_copy_is_recognized_after_a_reboot(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     node.back_up()
     replace_directory(node)

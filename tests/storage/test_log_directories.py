@@ -11,7 +11,7 @@ from raftkafka.simulation.disk import SimDisk
 from raftkafka.storage.directories.meta_properties import MetaProperties, write_meta_properties
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.partition_log import PartitionLog
-from tests.storage.log_world import KEY, SMALL, produced
+from tests.storage.log_world import KEY, SMALL, execute_effects, produced
 from tests.storage.test_log_manager import OTHER_KEY, persists
 
 
@@ -113,6 +113,16 @@ def test_directory_without_meta_properties_is_offline() -> None:
     node.disk.make_dir("b")
     manager = node.restart()
     assert [each.offline_reason is None for each in manager.placement.directories] == [True, False]
+
+
+def test_directory_from_an_earlier_shutdown_makes_the_node_a_copy() -> None:
+    node = TwoDirectories()
+    for log_dirs in ("a", "ab"):
+        node.manager.registered(node.broker_epoch)
+        run_to_completion(node.manager.closing(node.broker_epoch))
+        execute_effects(node.manager, node.disk, [])
+        assert node.restart(log_dirs=log_dirs).is_copy == (log_dirs == "ab")
+    assert node.restart().is_copy
 
 
 def test_clean_shutdown_marks_only_online_directories() -> None:

@@ -93,8 +93,10 @@ class RunningMarker:
 
     def identify(self) -> None:
         """Sets the attributes that tell a copy from the original. Call it when the clean shutdown markers have been read."""
+        shutdown_epochs = {directory.clean_broker_epoch for directory in self._directories() if directory.clean}
+        has_older_directory = len(shutdown_epochs) > 1  # A snapshot of one disk may have been rolled back, which keeps all inodes.
         for directory, marker in self._markers.items():
-            if marker.is_copy or (marker.stamps is None and self._is_same_boot(marker) and not directory.clean):
+            if marker.is_copy or has_older_directory or (marker.stamps is None and self._is_same_boot(marker) and not directory.clean):
                 self._markers[directory] = attrs.evolve(marker, is_copy=True)
                 self.is_copy = True
                 has_foreign_shutdown = directory.clean and directory.clean_broker_epoch != marker.broker_epoch
@@ -105,6 +107,10 @@ class RunningMarker:
         markers = [self._markers.get(directory, _Marker()) for directory in self._directories()]
         epochs = {marker.broker_epoch if self._is_same_boot(marker) or self._unsafe_ignore_reboot else NOTHING_KNOWN for marker in markers}
         return epochs.pop() if len(epochs) == 1 and not self.is_copy else NOTHING_KNOWN
+
+    def was_shut_down(self) -> bool:
+        """Returns whether the last registered process shut down gracefully. A later start may have removed its clean shutdown markers."""
+        return all(directory.clean or self._markers.get(directory, _Marker()).is_stopped for directory in self._directories())
 
     def is_from_this_boot(self) -> bool:
         """Returns whether any directory has a marker that was written during the current boot."""

@@ -37,7 +37,7 @@ class Replicas:
         self._without_empty_batch: set[int] = set()
         """The nodes that have lost a batch that compaction had emptied. A broker cannot know that such a hole had no records."""
         self._ineligible: set[int] = set()
-        """The nodes that have shut down gracefully with min.insync.replicas=1. Each may have left the ISR to a dead node."""
+        """The nodes whose process has exited with min.insync.replicas=1. Each may have left the ISR to a node without power."""
         self._recovery_points: dict[int, dict[str, int]] = {}
         """The end of the fsynced data by topic, for each node that is down after a power failure."""
         self._ever_stored: dict[str, set[BatchId]] = {topic: set() for topic in TOPICS}
@@ -56,7 +56,7 @@ class Replicas:
         self._stale.update(self._stop_order)
 
     def note_stop(self, node_ids: Collection[int], shutdown: Shutdown) -> None:
-        if shutdown is Shutdown.GRACEFUL and self._case.min_isr == 1:
+        if shutdown is not Shutdown.POWER_FAILURE and self._case.min_isr == 1:
             self._ineligible.update(node_ids)
         self._stop_count += 1
         self._stop_order |= {node_id: self._stop_count for node_id in node_ids if node_id not in self._stop_order}

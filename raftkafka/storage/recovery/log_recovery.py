@@ -186,7 +186,8 @@ class _Opening:
             self._former_start_offset = bounds.first_file_offset
             if bounds.first_file_offset <= self.log_start_offset:
                 self._deleted_end_offset = bounds.first_file_offset
-            if len(segments) > 1 and segments[1].base_offset <= self.log_start_offset:  # Otherwise this broker had not deleted the files.
+            oldest_end_offset = segments[1].base_offset if len(segments) > 1 else bounds.first_file_offset
+            if oldest_end_offset <= self.log_start_offset:  # Otherwise this broker had not deleted the files.
                 self.disk.replace_file(f"{self.directory}/{RESTORED_FILE}", b"")
                 self._is_restored = True
                 self.log_start_offset = segments[0].base_offset

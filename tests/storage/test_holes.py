@@ -207,6 +207,21 @@ def test_hole_stays_a_hole_when_the_segments_before_it_are_deleted(how: str) -> 
     assert [(hole.start_offset, hole.end_offset) for hole in world.log.damage.holes] == [(missing.base_offset, missing.next_offset)]
 
 
+def test_only_segment_is_served_if_it_replaces_the_empty_log_that_retention_has_left() -> None:
+    world = filled(ONE_SEGMENT)
+    path = world.log.segments.active.log_path
+    backup = world.disk.read_file(path)
+    world.log.roll()
+    world.log.advance_log_start(len(VALUES))
+    world.log.retention(2_000, len(VALUES))
+    world.log.remove_retired(below_offset=len(VALUES))
+    stop(world, "stopped")
+    world.disk.remove_externally(world.log.segments.active.log_path)
+    world.disk.replace_file(path, backup)
+    world.restart()
+    assert world.values() == VALUES
+
+
 def test_segment_that_was_only_moved_away_does_not_bring_deleted_records_back() -> None:
     world = filled()
     path = world.log.segments[0].log_path
@@ -788,6 +803,24 @@ def test_follower_that_copies_the_rest_of_a_hole_gets_its_commit_markers() -> No
         assert follower.give_up_holes() == [(3, 4)]
         assert read_committed(follower) == [b"committed"]
         follower.restart()
+
+
+def test_abort_marker_in_a_hole_does_not_end_an_earlier_transaction_on_a_follower() -> None:
+    world = LogWorld(ONE_SEGMENT)
+    write_transaction(world, b"first", None, sequence=0)
+    follower = copy_of(world)
+    world.log.roll()
+    world.end_transaction(ControlType.COMMIT, producer_id=7)
+    write_transaction(world, b"aborted", ControlType.ABORT, sequence=1)
+    world.log.roll()
+    write_transaction(world, b"third", ControlType.COMMIT, sequence=2)
+    stop(world, "stopped")
+    world.disk.remove_externally(f"{DIRECTORY}/{2:020}.log")
+    world.restart()
+    assert world.give_up_holes() == [(2, 6)]
+    for offset in (2, 6):
+        follower.log.append_as_follower(world.log.read(offset, max_bytes=1 << 20).records[0])
+    assert read_committed(follower) == read_committed(world) == [b"first", b"third"]
 
 
 def test_log_without_segments_keeps_no_snapshot_of_its_former_records() -> None:

@@ -79,17 +79,18 @@ def end_deleted_transactions(segments: SegmentList, producers: ProducerStates, l
 def markers_of(hole: Hole, open_before: set[int], aborts: Sequence[AbortedTransaction], producers: ProducerStates) -> dict[int, bytes]:
     """Returns the markers of a hole by offset. `aborts` are the entries of the transaction indexes that overlap the hole.
 
-    The offset of a commit marker is not known, so it gets the first free one. If the true marker comes later, it changes nothing.
+    The offset of a commit marker is not known, so it gets the first free one. If the true marker comes later, it changes nothing. An
+    aborted transaction within the hole begins with a commit marker, so that its abort marker cannot end an earlier transaction.
     """
-    markers = {
-        entry.last_offset: marker_of(entry.producer_id, ControlType.ABORT, producers)
-        for entry in aborts
-        if entry.last_offset < hole.end_offset
-    }
+    ended = [entry for entry in aborts if entry.last_offset < hole.end_offset]
+    within = [entry for entry in ended if entry.first_offset >= hole.start_offset]
+    markers = {entry.first_offset: marker_of(entry.producer_id, ControlType.COMMIT, producers) for entry in within}
+    markers |= {entry.last_offset: marker_of(entry.producer_id, ControlType.ABORT, producers) for entry in ended}
     uncommitted = [*producers.open_transactions(), *((entry.producer_id, entry.first_offset) for entry in aborts)]
     began_before = {producer_id for producer_id, first_offset in uncommitted if first_offset < hole.start_offset}
     had_marker = {header.producer_id for header in hole.headers if may_be_marker(header)}
-    committed = sorted(open_before - began_before, key=lambda producer_id: (producer_id not in had_marker, producer_id))
+    without_marker = open_before - began_before - {entry.producer_id for entry in within}
+    committed = sorted(without_marker, key=lambda producer_id: (producer_id not in had_marker, producer_id))
     free_offsets = (offset for offset in range(hole.start_offset, hole.end_offset) if offset not in markers)
     return markers | {offset: marker_of(each, ControlType.COMMIT, producers) for each, offset in zip(committed, free_offsets, strict=False)}
 

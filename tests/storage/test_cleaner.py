@@ -381,3 +381,13 @@ def test_deleted_key_does_not_return_if_the_cleaner_offset_is_too_high() -> None
         assert world.clean()
         world.pass_time(DELETE_RETENTION_MS)
     assert world.last_values() == {b"other": b"value"}
+
+
+def test_leader_epoch_keeps_a_batch_if_the_log_starts_inside_its_first_one() -> None:
+    world = CompactWorld()
+    world.append((b"first", b"value"), epoch=0)
+    world.append((b"key", b"old"), (b"key", b"older"), epoch=1)
+    world.append((b"key", b"new"), epoch=2)
+    world.log.advance_log_start(2)
+    assert world.clean()
+    assert [header.partition_leader_epoch for header in world.headers()] == [1, 2]

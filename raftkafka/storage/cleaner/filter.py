@@ -30,7 +30,7 @@ from raftkafka.storage.batches.keyed_records import (
 )
 from raftkafka.storage.cleaner.transactions import CleanedTransactions
 from raftkafka.storage.partition_log import PartitionLog
-from raftkafka.storage.record_batch import CONTROL_FLAG, BatchHeader, EndTransactionMarker, read_end_transaction_marker
+from raftkafka.storage.record_batch import CONTROL_FLAG, NO_EPOCH, BatchHeader, EndTransactionMarker, read_end_transaction_marker
 
 RECORDS_PER_STEP = 250
 BATCH_COST_US = 16
@@ -106,7 +106,9 @@ class BatchFilter:
         self._wall_ms = wall_ms
         self._new_horizon_ms = wall_ms + log.config.delete_retention_ms
         self._unsafe_drop_tombstones = Rule.KEEP_TOMBSTONES in disabled_rules
-        self._epoch_starts = dict.fromkeys(start_offset for _, start_offset in log.epochs.entries)
+        self._log_start_offset = log.log_start_offset
+        self._last_epoch = NO_EPOCH
+        """The leader epoch of the last batch so far that reaches the log start offset."""
         self._producer_batches: dict[int, tuple[int, ...]] = {}
         self._producers_without_batches: dict[int, int] = {}
         unsafe_drop_producer_batches = Rule.KEEP_PRODUCER_BATCHES in disabled_rules
@@ -120,6 +122,9 @@ class BatchFilter:
     ) -> Generator[StepCost, None, bytes]:
         """Returns the cleaned batch: the same object if it is unchanged, a rewritten batch, or empty bytes if it is removed."""
         yield StepCost(BATCH_COST_US + len(batch) // BYTES_PER_COST_US, len(batch))
+        begins_epoch = header.last_offset >= self._log_start_offset and header.partition_leader_epoch != self._last_epoch
+        if begins_epoch:
+            self._last_epoch = header.partition_leader_epoch
         if header.attributes & CONTROL_FLAG:
             left = self._clean_marker(batch, header, dispensable=transactions.add_control_batch(header, marker_in(batch, header)))
         elif transactions.add_data_batch(header) and header.base_offset < self._end_offset:  # The batch was aborted.
@@ -130,7 +135,7 @@ class BatchFilter:
             left = yield from self._clean_records(batch, header)
         if left:
             return left
-        if not (is_last or self._must_keep_header(header)):
+        if not (is_last or begins_epoch or header.last_offset in self._producer_batches.get(header.producer_id, ())):
             return b""
         return batch if header.record_count == 0 else empty_batch(header)
 
@@ -170,6 +175,3 @@ class BatchFilter:
         if len(kept) == header.record_count and new_horizon_ms is None:
             return batch
         return batch_of(kept, plain, header, new_horizon_ms=new_horizon_ms)
-
-    def _must_keep_header(self, header: BatchHeader) -> bool:
-        return header.base_offset in self._epoch_starts or header.last_offset in self._producer_batches.get(header.producer_id, ())

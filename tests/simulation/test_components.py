@@ -33,6 +33,11 @@ def test_component_agrees_with_its_model(name: str) -> None:
     assert first_failure(name, seeds=15) is None
 
 
+@pytest.mark.parametrize("seed", [277085781, 277086029], ids=["the only batch of an epoch", "a snapshot before a removed marker"])
+def test_compacted_log_recovers(seed: int) -> None:
+    SEARCHES["log"].run(seed, NO_RULES)
+
+
 @pytest.mark.parametrize(
     ("name", "rule"),
     [

@@ -110,6 +110,8 @@ class CleaningRound:
         dirty_aborted = [each for each in aborted if each.last_offset >= keys.end_offset]
         gathered = CleanedTransactions(dirty_aborted)
         yield from self._gather(segments, keys, gathered)
+        # Without this file, a recovery would replay a cleaned segment from a snapshot whose open transactions have lost their markers.
+        log.segments.active.create_file()
         yield from self._sync_sources(log.log_end_offset if gathered.awaits_marker else keys.end_offset)
         self.result.end_offset = keys.end_offset
         self.result.memory_percent = keys.used_percent

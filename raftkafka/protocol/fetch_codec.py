@@ -1,9 +1,8 @@
 """The specialized codec for Fetch requests and responses of consumers and followers. It avoids copying records.
 
 Invariants
-- The bytes equal those of the declared messages in `messages.fetch` in every version, which a property test checks. There are two
-  exceptions: `snapshot_id`, which only KRaft uses, is neither read nor written, and null records, which brokers never send, are read as
-  empty.
+- The bytes equal those of the declared messages in `messages.fetch` in every version, which a property test checks. There is one
+  exception: null records, which brokers never send, are read as empty.
 - Records are sent as the buffers that the log returned. Received records are views into the frame, and are valid only as long as it is.
 
 Sources: the Fetch API; KIP-227 (sessions), KIP-392 (preferred replica), KIP-516 (topic ids, version 13), KIP-595 (diverging epoch),

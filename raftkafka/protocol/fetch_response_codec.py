@@ -48,6 +48,7 @@ _RESULT_V12 = struct.Struct(">ihqqqBi")
 """A partition result from version 12, including null aborted transactions and the preferred read replica."""
 _ABORTED = struct.Struct(">qq")
 _EPOCH_END = struct.Struct(">iq")
+_SNAPSHOT_ID = struct.Struct(">qi")
 
 _ONE_TOPIC_START = struct.Struct(">ihi B16sB")
 _ONE_TOPIC_END = bytes(2)
@@ -59,9 +60,8 @@ _MAX_ONE_BYTE_COUNT = 0x7E
 class FetchPartitionResult:
     """The result of a fetch for one partition.
 
-    `diverging_epoch` is (epoch, end offset), `current_leader` is (leader id, leader epoch), and an aborted transaction is (producer id,
-    first
-    offset). `records` are consecutive buffers with a total of `records_size` bytes.
+    `diverging_epoch` is (epoch, end offset), `current_leader` is (leader id, leader epoch), `snapshot_id` is (end offset, epoch), and an
+    aborted transaction is (producer id, first offset). `records` are consecutive buffers with a total of `records_size` bytes.
     """
 
     topic: str | None
@@ -77,6 +77,7 @@ class FetchPartitionResult:
     preferred_read_replica: int = -1
     records: Sequence[Buffer] = ()
     records_size: int = 0
+    snapshot_id: tuple[int, int] | None = None
 
 
 @attrs.define(kw_only=True)
@@ -131,8 +132,8 @@ def _are_plain_results_of_one_topic(results: Sequence[FetchPartitionResult]) -> 
         return False
     topic_id = results[0].topic_id
     for result in results:
-        has_optional_fields = result.aborted_transactions is not None or result.diverging_epoch or result.current_leader
-        if has_optional_fields or result.topic_id != topic_id:
+        has_tags = result.diverging_epoch or result.current_leader or result.snapshot_id
+        if has_tags or result.aborted_transactions is not None or result.topic_id != topic_id:
             return False
     return topic_id is not None and len(topic_id) == 16
 
@@ -190,7 +191,7 @@ def _write_result(head: bytearray, result: FetchPartitionResult, version: int, b
         buffers += result.records
         head = bytearray()
         buffers.append(head)
-    if flexible and result.diverging_epoch is None and result.current_leader is None:
+    if flexible and result.diverging_epoch is None and result.current_leader is None and result.snapshot_id is None:
         head.append(0)
     elif flexible:
         _write_result_tags(head, result)
@@ -206,11 +207,13 @@ def _write_aborted(head: bytearray, aborted: Sequence[tuple[int, int]] | None, f
 
 
 def _write_result_tags(head: bytearray, result: FetchPartitionResult) -> None:
-    head.append((result.diverging_epoch is not None) + (result.current_leader is not None))
+    head.append((result.diverging_epoch is not None) + (result.current_leader is not None) + (result.snapshot_id is not None))
     if result.diverging_epoch is not None:
         head += b"\x00\x0d" + _EPOCH_END.pack(*result.diverging_epoch) + b"\x00"
     if result.current_leader is not None:
         head += b"\x01" + leader_section(result.current_leader)
+    if result.snapshot_id is not None:
+        head += b"\x02\x0d" + _SNAPSHOT_ID.pack(*result.snapshot_id) + b"\x00"
 
 
 def decode_fetch_response(frame: memoryview, offset: int, version: int) -> FetchResponseData:
@@ -322,6 +325,9 @@ def _read_result(frame: memoryview, offset: int, version: int, result: FetchPart
             elif tag == 1:
                 result.current_leader, last = read_leader(frame, start)
                 require_end(tag, last, end)
+            elif tag == 2:
+                result.snapshot_id = _SNAPSHOT_ID.unpack_from(frame, start)
+                require_end(tag, skip_tags(frame, start + _SNAPSHOT_ID.size), end)
     return offset
 
 

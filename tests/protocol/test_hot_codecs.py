@@ -234,6 +234,7 @@ def fetch_results(version: int) -> st.SearchStrategy[FetchPartitionResult]:
             log_start_offset=INT64 if version >= 5 else st.just(-1),
             diverging_epoch=leaders,
             current_leader=leaders,
+            snapshot_id=leaders,
             aborted_transactions=st.none() | st.lists(st.tuples(INT64, INT64), max_size=2),
             preferred_read_replica=INT32 if version >= 11 else st.just(-1),
             records=st.just((drawn[1],) if drawn[1] else ()),
@@ -248,6 +249,7 @@ def declared_fetch_result(result: FetchPartitionResult) -> fetch.PartitionData:
         diverging_epoch = fetch.EpochEndOffset(epoch=result.diverging_epoch[0], end_offset=result.diverging_epoch[1])
     if result.current_leader:
         current_leader = fetch.LeaderIdAndEpoch(leader_id=result.current_leader[0], leader_epoch=result.current_leader[1])
+    snapshot_end_offset, snapshot_epoch = result.snapshot_id or (-1, -1)
     aborted = result.aborted_transactions
     return fetch.PartitionData(
         partition_index=result.partition,
@@ -257,6 +259,7 @@ def declared_fetch_result(result: FetchPartitionResult) -> fetch.PartitionData:
         log_start_offset=result.log_start_offset,
         diverging_epoch=diverging_epoch,
         current_leader=current_leader,
+        snapshot_id=fetch.SnapshotId(end_offset=snapshot_end_offset, epoch=snapshot_epoch),
         aborted_transactions=None if aborted is None else [fetch.AbortedTransaction(producer_id=p, first_offset=o) for p, o in aborted],
         preferred_read_replica=result.preferred_read_replica,
         records=b"".join(result.records),

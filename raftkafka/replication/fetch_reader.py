@@ -11,6 +11,7 @@ Rules
 - A follower serves consumers up to its own high watermark (KIP-392). Above it the response is OFFSET_NOT_AVAILABLE, because the leader may
   have more.
 - A follower gets the leader's `deleted_end_offset` as the log start offset, so that it keeps the records that only the leader has lost.
+  If the leader starts later than that, `snapshot_id` has the offset at which it starts, as it does in KRaft.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ from raftkafka.replication.fetch_context import FetchContext, FetchedPartition
 from raftkafka.replication.partition import NO_REPLICA, Leader, Partition
 from raftkafka.replication.preferred_replica import preferred_read_replica
 from raftkafka.replication.replicas import LEADER_HINT_ERRORS, Replicas
+from raftkafka.storage.record_batch import NO_EPOCH
 
 READ_COMMITTED = 1
 SESSION_EXPIRED = "this broker's session with the controller has expired, so another broker may be the leader"
@@ -136,6 +138,8 @@ def _read(
         return
     throttled = False
     if context.is_follower:
+        if log.log_start_offset > log.deleted_end_offset:
+            result.snapshot_id = (log.log_start_offset, NO_EPOCH)
         end_offset = log.log_end_offset
         throttle = replicas.throttle
         throttled = throttle.limits_leader and is_throttled(replicas, partition, context.replica_id)

@@ -54,6 +54,9 @@ def apply_fetched(replicas: Replicas, partition: Partition, result: FetchPartiti
     if result.diverging_epoch is not None:
         return _truncate_to_divergence(replicas, partition, result, *result.diverging_epoch)
     log = partition.log
+    if result.snapshot_id is not None:
+        leader_start_offset, _ = result.snapshot_id
+        partition.note_peer_start(leader_start_offset)
     if _has_unverifiable_tail(partition, result.log_start_offset):
         return _restart_log(replicas, partition, result)
     if log.damage.is_unconfirmed:

@@ -75,6 +75,7 @@ class Partition:
         "log",
         "min_insync_replicas",
         "partition_epoch",
+        "peer_start_offset",
         "reads",
         "refetch",
         "requests",
@@ -116,11 +117,16 @@ class Partition:
         """On a follower: the last high watermark that the leader reported. It may be beyond the end of this log."""
         self.leader_deleted_end_offset = UNKNOWN_OFFSET
         """On a follower: the last log start offset that the present leader has reported."""
+        self.peer_start_offset = 0
+        """The highest log start offset that another replica has reported. This one may have the only copy of the records before it."""
         self.refetch: Refetch | None = None
         """On a damaged follower: its repair, until it truncates its log."""
 
     def __str__(self) -> str:
         return f"{self.topic}-{self.key.partition}"
+
+    def note_peer_start(self, log_start_offset: int) -> None:
+        self.peer_start_offset = max(self.peer_start_offset, log_start_offset)
 
     def check_leader_epoch(self, current_leader_epoch: int) -> None:
         """Fences a client or follower whose leader epoch differs from this replica's (KIP-320). An epoch of -1 skips the check."""

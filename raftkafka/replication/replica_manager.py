@@ -459,6 +459,7 @@ class ReplicaManager:
     def tick(self, now_ms: int, wall_ms: int) -> None:
         """Runs the timers: timeouts, lingering fetches, ISR shrinking, checkpoints and retries. Call `process_pending` afterwards."""
         self._replicas.throttle.now_ms = now_ms
+        self._transitions.wall_clock_offset_ms = wall_ms - now_ms
         self.check_session(now_ms)
         self._acknowledgements.tick(now_ms)
         self._deletions.tick(now_ms)

@@ -35,6 +35,7 @@ from raftkafka.replication.refetch import begin_refetch
 from raftkafka.replication.replicas import Replicas
 from raftkafka.replication.values import LeadershipGained, LeadershipLost
 from raftkafka.storage.damage.lost_end import accept_end
+from raftkafka.storage.lifecycle.retention import retains_records_before
 from raftkafka.storage.removal import Reason
 
 SEND_EVERY_US = 500
@@ -64,6 +65,8 @@ class Transitions:
         scheduler: CooperativeScheduler,
         lag_max_ms: int,
     ) -> None:
+        self.wall_clock_offset_ms = 0
+        """The wall clock time minus `now_ms`, as of the latest tick."""
         self._replicas = replicas
         self._logs = logs
         self._topic_config = topic_config
@@ -325,6 +328,8 @@ class Transitions:
     def _resign(self, partition: Partition) -> None:
         leader = partition.leader
         if leader is not None:
+            for progress in leader.followers.values():
+                partition.note_peer_start(progress.log_start_offset)
             partition.leader = None
             self._acknowledgements.leadership_lost(partition)
             self._deletions.leadership_lost(partition)
@@ -342,15 +347,27 @@ class Transitions:
 
     def _remove(self, key: PartitionKey, now_ms: int, reason: Reason) -> None:
         partition = self._stop_hosting(key)
-        if partition is not None:
-            self._log_event("replica-removed", partition)
-            registration = self._replicas.image.partition(key)
-            if registration is not None and registration.damaged and registration.leader in (NO_NODE, *registration.damaged):
-                self._logs.set_aside(key, now_ms, why="the replica was removed, and no intact one leads")
-            elif registration is not None and partition.log.damage.is_damaged:
-                self._logs.set_aside(key, now_ms, why="the replica was removed before the leader had shown that it has the records")
-            else:
-                self._logs.delete(key, now_ms, reason)
+        if partition is None:
+            return
+        self._log_event("replica-removed", partition)
+        why = self._why_log_is_kept(partition, now_ms)
+        if why is None:
+            self._logs.delete(key, now_ms, reason)
+        else:
+            self._logs.set_aside(key, now_ms, why=why)
+
+    def _why_log_is_kept(self, partition: Partition, now_ms: int) -> str | None:
+        """Returns why a removed replica may have the last copy of some records, or None if its log can be deleted."""
+        registration = self._replicas.image.partition(partition.key)
+        if registration is None:
+            return None
+        if registration.damaged and registration.leader in (NO_NODE, *registration.damaged):
+            return "the replica was removed, and no intact one leads"
+        if partition.log.damage.is_damaged:
+            return "the replica was removed before the leader had shown that it has the records"
+        if retains_records_before(partition.log, partition.peer_start_offset, wall_ms=now_ms + self.wall_clock_offset_ms):
+            return f"the replica was removed, and another one lacks the records before offset {partition.peer_start_offset}"
+        return None
 
     def _stop_hosting(self, key: PartitionKey) -> Partition | None:
         """Ends the role and the waiting requests of a replica, and returns it. Returns None if it is not hosted."""

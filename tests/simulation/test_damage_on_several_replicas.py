@@ -174,6 +174,35 @@ def test_reassignment_waits_while_its_source_is_damaged() -> None:
     assert_replicas_have(cluster, VALUES[:4] + VALUES[8:])
 
 
+@pytest.mark.parametrize(("leader", "replicas"), [(1, (1, 3)), (1, (3,)), (1, (1,)), (2, (1,))])
+def test_removed_replica_is_kept_if_another_one_starts_later(leader: int, replicas: tuple[int, ...]) -> None:
+    cluster = with_later_start_on_node_1(leader=leader)
+    cluster.reassign(*replicas)
+    cluster.world.run_for(3_000)
+    assert cluster.partition.replicas == replicas
+    assert VALUES[0] in cluster.strays(2)
+
+
+@pytest.mark.parametrize("leader", [1, 2])
+def test_removed_replica_that_starts_later_is_deleted(leader: int) -> None:
+    cluster = with_later_start_on_node_1(leader=leader)
+    cluster.reassign(2)
+    cluster.world.run_for(3_000)
+    assert cluster.components(1).logs.get(cluster.key) is None
+    assert cluster.strays(1) == b""
+
+
+def with_later_start_on_node_1(*, leader: int) -> DamagedCluster:
+    cluster = DamagedCluster((1, 2), min_isr=1)
+    cluster.stop([1])
+    DAMAGES["first segment removed"](cluster.machine(1).disk)
+    cluster.start(1)
+    cluster.wait_until_healthy()
+    cluster.move_leader(leader)
+    cluster.produce(b"new")
+    return cluster
+
+
 def test_other_replicas_keep_the_records_that_the_leader_has_lost_at_its_start() -> None:
     cluster = DamagedCluster()
     cluster.stop([1])

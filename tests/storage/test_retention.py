@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import attrs
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.config.topic import LogConfig
-from raftkafka.storage.lifecycle.retention import SEGMENTS_PER_STEP
+from raftkafka.storage.lifecycle.retention import SEGMENTS_PER_STEP, retains_records_before
 from tests.storage.log_world import DIRECTORY, SMALL, LogWorld, produced
 
 DAY_MS = 24 * 3_600_000
@@ -95,6 +97,40 @@ def test_oldest_segments_are_deleted(config: LogConfig, wall_ms: int, start: int
         world.log.roll()
     assert retained(world, wall_ms=wall_ms) == start
     assert world.log.log_end_offset == 5
+
+
+@given(
+    batches=st.lists(st.tuples(st.integers(1_000, 5_000), st.booleans(), st.booleans()), min_size=1, max_size=8),
+    retention_ms=st.sampled_from([-1, 2_000]),
+    retention_bytes=st.sampled_from([-1, 0, 200]),
+)
+def test_retention_explains_where_a_peer_with_other_segments_starts(batches, retention_ms: int, retention_bytes: int) -> None:
+    config = LogConfig(retention_ms=retention_ms, retention_bytes=retention_bytes)
+    own = LogWorld(config)
+    peer = LogWorld(config)
+    for timestamp, *rolls in batches:
+        for world, rolls_segment in zip((own, peer), rolls, strict=True):
+            world.append(b"a", timestamp=timestamp)
+            if rolls_segment:
+                world.log.roll()
+    assert not retains_records_before(own.log, retained(peer, wall_ms=5_000), wall_ms=5_000)
+
+
+@pytest.mark.parametrize(
+    "config",
+    [
+        LogConfig(retention_ms=-1),
+        LogConfig(retention_ms=3_500),
+        LogConfig(retention_ms=-1, retention_bytes=300),
+        LogConfig(retention_ms=0, retention_bytes=0, cleanup_policy=("compact",)),
+    ],
+)
+def test_retention_does_not_explain_that_a_peer_lacks_unexpired_records(config: LogConfig) -> None:
+    world = LogWorld(config)
+    for timestamp in (1_000, 2_000, 3_000, 4_000, 5_000):
+        world.append(b"a", timestamp=timestamp)
+        world.log.roll()
+    assert retains_records_before(world.log, 2, wall_ms=5_000)
 
 
 def test_nothing_above_the_high_watermark_is_deleted() -> None:

@@ -392,8 +392,6 @@ class CaseRun:
                 break
             self.recover()
         logs = self._replicas.read(TOPIC)
-        if self._is_reassigned():  # A reassignment may remove the only replica that has the oldest segments.
-            self.ledger.release(lambda batch_id: all(batch_id[0] < logs[node_id].start_offset for node_id in self._admin.replicas))
         self.ledger.require_kept(logs, when)
         everything, committed = self._check_served(when, patience_ms=self._runtime.patience_ms)
         for offset, reason in (everything.stuck | committed.stuck).items():

@@ -104,3 +104,25 @@ class LogRetention:
                 )
             )
         return deleted
+
+
+def retains_records_before(log: PartitionLog, offset: int, *, wall_ms: int) -> bool:
+    """Returns whether a log has records before an offset that retention cannot have deleted on another replica.
+
+    Each replica applies retention at its own times and segment boundaries, so another one often starts later for that reason alone.
+    """
+    config = log.config
+    if offset <= log.log_start_offset:
+        return False
+    if config.delete and 0 <= config.retention_bytes <= sum(segment.size_bytes for segment in log.segments.from_offset(offset)):
+        return False
+    if not config.delete or config.retention_ms < 0:
+        return True
+    try:
+        first_unexpired = log.offset_for_timestamp(wall_ms - config.retention_ms)
+    except ApiError:
+        return True
+    if first_unexpired is None:
+        return False
+    _, first_unexpired_offset = first_unexpired
+    return first_unexpired_offset < offset

@@ -45,8 +45,9 @@ class RecoveryWait:
         """Waits until `recovery_at` has a result. The cluster must have a leader for each partition. Raises `ApplicationEnded`."""
         since_s = time.time()
         course = self._watch.course
+        first_input_s = wait.pause.idle_s if wait.pause else self._oldest_pending_s(since_s)
         while True:
-            inputs = self._input_state(wait, since_s)
+            inputs = self._input_state(first_input_s)
             with self._watch.now() as seen:
                 state = recovery_at(seen, self._work, inputs, wait, since_s=since_s, now_s=time.time())
             if not isinstance(state, Waiting):
@@ -67,11 +68,21 @@ class RecoveryWait:
             if needs_reading(seen, self._work, inputs, wait, since_s=since_s, now_s=time.time()):
                 self._flow.hurry()
 
-    def _input_state(self, wait: Wait, since_s: float) -> InputState | None:
+    def _oldest_pending_s(self, since_s: float) -> float:
+        """Returns when the oldest recent input was sent that was not done at a time. The earlier ones cannot show a recovery."""
+        flow = self._flow
+        if flow is None:
+            return since_s
+        for fed in flow.feeder.ledger.since(since_s - thresholds.PENDING_INPUTS_S):
+            if fed.accepted_s is None or (self._judges_output and flow.completed_s(fed) is None):
+                return min(fed.sent_s, since_s)
+        return since_s
+
+    def _input_state(self, first_input_s: float) -> InputState | None:
         flow = self._flow
         if flow is None:
             return None
-        recent = flow.feeder.ledger.since(wait.pause.idle_s if wait.pause else since_s - thresholds.PENDING_INPUTS_S)
+        recent = flow.feeder.ledger.since(first_input_s)
         needed_count = thresholds.RESUMED_INPUT_COUNT
         if not flow.pacer.is_adjustable:  # A short file, or the user's own rate, may have few inputs to spare.
             needed_count = min(needed_count, math.ceil(thresholds.SAMPLE_S * flow.pacer.records_per_s))

@@ -6,6 +6,7 @@ Invariant: however the run ends, each trial that was added has exactly one resul
 from __future__ import annotations
 
 import contextlib
+import functools
 import math
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -161,7 +162,7 @@ class Agenda:
         began_s = time.time()
         self._watch.course.trial_began_s.append(began_s)
         position = f"trial {len(self._expected_s) - len(self._unclaimed())} of {len(self._expected_s)}"
-        self._watch.describe_position = lambda: f"{position}, {_time_left_text(self._remaining_s(trial, began_s))}; "
+        self._watch.describe_position = self._describer(position, trial, began_s)
         self._note(f"{position}: {trial.name}")
         result = attrs.evolve(self._runner.run(trial), began_s=began_s, duration_s=time.time() - began_s)
         self._results[trial.name] = result
@@ -169,6 +170,15 @@ class Agenda:
         self._note(f"{trial.name}: {result.text}")
         if result.outcome is TrialOutcome.FAILED and self._application.fails_fast:
             self._claims.stop()
+
+    def _describer(self, position: str, current: Trial, began_s: float) -> Callable[[], str]:
+        """Returns a function for the progress line. It renews the estimate once a second, because that reads all remaining trials."""
+
+        @functools.lru_cache(maxsize=1)
+        def text_at(_second: int) -> str:
+            return f"{position}, {_time_left_text(self._remaining_s(current, began_s))}; "
+
+        return lambda: text_at(int(time.time()))
 
     def _unclaimed(self) -> list[Trial]:
         names = self._claims.unclaimed(trial.name for trial in self.pending)

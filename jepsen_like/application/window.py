@@ -23,6 +23,21 @@ class _Event(Protocol):
 
 E = TypeVar("E", bound=_Event)
 
+EVENT_LISTS = (
+    "requests",
+    "deliveries",
+    "lookups",
+    "member_events",
+    "positions",
+    "rejections",
+    "inputs",
+    "sends",
+    "commits",
+    "markers",
+    "leaderships",
+)
+"""The attributes of `Observations` that a window narrows."""
+
 
 @attrs.frozen(kw_only=True)
 class Window:

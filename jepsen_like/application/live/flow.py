@@ -52,6 +52,8 @@ class Flow:
         """What the outputs held at the latest refresh. It forgets the old ids when the watch forgets the old observations."""
         self.read_s = 0.0
         """When the reading of `appearances` began. A slow output command runs rarely, so that may be long ago."""
+        self.oldest_missing_s = math.inf
+        """When the oldest input was sent that must reach the output, and had not at the latest call of `take_unchecked_s`."""
         self.feeder = Feeder(source, bootstrap=bootstrap, start_command=self._start_input_command)
         self.pacer = Pacer(self.feeder, source, faults_s=faults_s)
         self.command_readers: list[CommandReader] = []
@@ -161,14 +163,16 @@ class Flow:
             fed=inputs,
             command_readers=[Excerpt(reader.printout, ids) for reader in readers],
             printed_s={each: reader.first_seen_s[each] for reader in readers for each in ids if each in reader.first_seen_s},
-            since_s=sent_s - self._late_report_s,
+            since_s=sent_s - self._late_report_s if self.feeder.ledger.has_made_ids else sent_s,
         )
 
     def take_unchecked_s(self) -> float:
-        """Returns when the oldest input was sent that the output lacks, or whose output has changed since the previous call."""
-        accepted = (fed for fed in self._inputs_since(-math.inf) if fed.accepted_s is not None)
-        oldest_s = min([self._oldest_change_s, *(fed.sent_s for fed in self.missing(accepted))])
+        """Returns when the oldest input was sent that the output still lacked at the previous call, or that has changed since then."""
+        oldest_s = min(self._oldest_change_s, self.oldest_missing_s)
         self._oldest_change_s = math.inf
+        if self.outputs is not None and self.outputs.guarantee.forbids_loss:
+            accepted = (fed for fed in self._inputs_since(oldest_s) if fed.accepted_s is not None)
+            self.oldest_missing_s = min((fed.sent_s for fed in self.missing(accepted)), default=math.inf)
         return oldest_s
 
     # --- the progress so far
@@ -307,15 +311,17 @@ class Flow:
         self.appearances.pop(record_id, None)
         self._arrived.pop(record_id, None)
         self._completed_s.pop(record_id, None)
+        fed = self.feeder.ledger.accepted(record_id)
+        if fed is not None:
+            self._oldest_change_s = min(self._oldest_change_s, fed.sent_s)
         if not appearances:
             return
         self.appearances[record_id] = appearances
         if self.expectation.is_met_by(appearances):
             self._completed_s[record_id] = self._arrival_s(record_id)
-        if (fed := self.feeder.ledger.accepted(record_id)) is not None:
+        if fed is not None:
             self._arrived[record_id] = fed
             self._newest_sent_s = max(self._newest_sent_s, fed.sent_s)
-            self._oldest_change_s = min(self._oldest_change_s, fed.sent_s)
 
     def _arrival_s(self, record_id: str) -> float:
         return min(appearance.at_s for appearance in self.appearances[record_id])

@@ -2,7 +2,8 @@
 
 Read in this order:
 - `run`: the steps. `brokers` configures the cluster.
-- `suspicions`: the checks while the faults continue. `fail_fast` ends the faults after a suspicion.
+- `suspicions`: the checks while the faults continue. `checked` says how far they have got.
+- `fail_fast`: ends the faults after a suspicion.
 - `catch_up`: the wait after the last fault. `survivors` checks that the shutdown has worked, and `verify` runs the user's own check.
 - `jobs`: several runs at once, which share the trials. `job_process` is one of them.
 - `tries`: the further runs of `--shrink`.

@@ -1,10 +1,10 @@
 """Checks a run while its faults continue, and prints each error as soon as it is suspected. Only the final check decides the verdict.
 
-A *look* applies the checks to a snapshot of the recent observations. It runs in a thread of its own, so that no fault waits for it.
+A *look* applies the checks to the new events, when the application has got over a fault. It runs in a thread of its own, so that no fault
+waits for it. Only if it finds an error does it check the whole window too, because a part of a sequence can look like an error, as half of
+an aborted transaction can.
 
-Invariants
-- The run forgets only events that a look has checked, and none since the start of the previous trial.
-- It does not forget them yet if the remaining events would look like an error, as half of an aborted transaction can.
+Invariant: the run forgets only events that a look has checked, and none since the start of the previous trial.
 """
 
 from __future__ import annotations
@@ -15,8 +15,11 @@ from typing import NamedTuple
 
 import attrs
 
-from jepsen_like.application import kinds
+from jepsen_like.application import kinds, thresholds
 from jepsen_like.application.analysis import Suspected, suspect
+from jepsen_like.application.checks.losses import overdue_after_s
+from jepsen_like.application.checks.progress import stuck_after_s
+from jepsen_like.application.checks.recovery_state import has_worked_since
 from jepsen_like.application.faults.schedule import FaultSchedule
 from jepsen_like.application.findings import Finding
 from jepsen_like.application.live.flow import Flow, late_report_s
@@ -24,6 +27,7 @@ from jepsen_like.application.live.throttle import Throttle
 from jepsen_like.application.live.watch import Watch
 from jepsen_like.application.observations import FaultSpan, Observations
 from jepsen_like.application.running.catch_up import patience_s
+from jepsen_like.application.running.checked import Checked
 from jepsen_like.application.verdict import Criteria, Ending
 from jepsen_like.application.window import Window, snapshot_of
 from raftkafka.cluster.threads import BackgroundThread
@@ -31,10 +35,12 @@ from raftkafka.cluster.threads import BackgroundThread
 MIN_PAUSE_S = 1.0
 MAX_PAUSE_S = 20.0
 PAUSE_PER_CPU_TIME = 40
+CALM_PAUSE_S = 5.0
+"""The time between two looks in a run without trials, while no fault is active."""
 WINDOW_STEP_S = 15.0
 """The window advances by at least this much at a time."""
 _NEIGHBORS_S = 2.0
-"""A look also compares the inputs of this period before the unchecked ones, because the order of a key concerns several inputs."""
+"""To check the order of a key, a look also compares the inputs of this period before the unchecked ones."""
 _SURE_AT_FIRST_SIGHT = (kinds.NEVER_FETCHED.name, kinds.REPROCESSED.name, kinds.STOPPED_WORKING.name)
 """These checks have their own patience. Any other one may be looking at a request in flight, so two looks must agree."""
 
@@ -53,6 +59,12 @@ class _Look:
     seen: Observations
     ending: Ending
     criteria: Criteria
+    checked: Checked
+    """What was checked before the look, and then after it."""
+    settled_s: float
+    """The latest time by which the application had got over all earlier faults."""
+    titles: set[str]
+    """The errors that it searches the whole window for. Those of the new events are added."""
     window: Window | None
     suspected: Suspected = attrs.field(factory=Suspected)
     suspected_in_window: Suspected = attrs.field(factory=Suspected)
@@ -60,11 +72,26 @@ class _Look:
 
     def run(self) -> None:
         try:
-            self.suspected = suspect(self.seen, self.ending, self.criteria)
-            if self.window is not None:
+            self._check_new_events()
+            if self.titles:
+                self.suspected = self._suspect(self.ending)
+            if self.suspected.findings and self.window is not None:
                 self.suspected_in_window = self._suspect_in(self.window)
         except Exception as error:  # The checks expect a run that has ended. The final one must still take place, and hides no error.
             self.error = error
+
+    def _check_new_events(self) -> None:
+        pipeline = self.ending.pipeline
+        new = self.checked.with_new_events(self.seen, also_since_s=pipeline.since_s if pipeline else math.inf)
+        self.titles |= _titles_of(suspect(new, self.ending, self.criteria))
+        at_least_s = self.window.since_s if self.window else self.seen.complete_since_s
+        self.checked = self.checked.advanced(new, settled_s=self.settled_s, at_least_s=at_least_s)
+
+    def _suspect(self, ending: Ending) -> Suspected:
+        """Checks the window. Its beginning can look like an error too, so only the errors with the known titles count."""
+        suspected = suspect(self.seen, ending, self.criteria)
+        findings = [finding for finding in suspected.findings if finding.kind.title in self.titles]
+        return attrs.evolve(suspected, findings=findings) if findings else Suspected()
 
     def _suspect_in(self, window: Window) -> Suspected:
         window.apply_to(self.seen)
@@ -72,7 +99,7 @@ class _Look:
         if pipeline is not None:
             since_s = window.since_s + late_report_s(pipeline.input)
             pipeline = attrs.evolve(pipeline, fed=[fed for fed in pipeline.fed if fed.sent_s >= since_s])
-        return suspect(self.seen, attrs.evolve(self.ending, pipeline=pipeline), self.criteria)
+        return self._suspect(attrs.evolve(self.ending, pipeline=pipeline))
 
 
 class Suspicions:
@@ -88,6 +115,11 @@ class Suspicions:
         self._began_s = time.time()
         self._looks = Throttle(min_pause_s=MIN_PAUSE_S, max_pause_s=MAX_PAUSE_S, pause_per_cpu_time=PAUSE_PER_CPU_TIME)
         self._running: tuple[_Look, BackgroundThread] | None = None
+        self._checked = Checked()
+        self._looked_s = self._began_s
+        """When the latest look began."""
+        self._due_s = self._began_s + MAX_PAUSE_S
+        """When the next look begins, even during a fault."""
         self._unchecked_s = -math.inf
         """When the oldest input was sent that no look has found to be in order since its output last changed."""
         self._has_failed = False
@@ -105,7 +137,7 @@ class Suspicions:
             if not thread.is_alive():
                 self._running = None
                 self._conclude(look)
-        elif self._looks.is_due:
+        elif self._looks.is_due and self._has_reason_to_look():
             look = self._next_look()
             thread = BackgroundThread(self._run, args=(look,), name="suspicions")
             self._running = (look, thread)
@@ -118,6 +150,7 @@ class Suspicions:
         if self._flow is not None:
             self._flow.refresh()
         self._unchecked_s = -math.inf
+        self._checked = Checked()
         look = attrs.evolve(self._next_look(), window=None)
         look.run()
         self._conclude(look)
@@ -126,6 +159,28 @@ class Suspicions:
         with self._looks.working():
             look.run()
 
+    def _has_reason_to_look(self) -> bool:
+        """Returns whether a look is worth its cost. One during a fault would have to read the events of that fault again later."""
+        course = self._watch.course
+        now_s = time.time()
+        if self._previous_titles or course.overdue_recovery is not None or now_s >= self._due_s:
+            return True
+        if not course.trial_began_s and now_s < self._looked_s + CALM_PAUSE_S:
+            return False
+        return self._settled_s() > self._looked_s
+
+    def _settled_s(self) -> float:
+        """Returns the latest known time by which the application had got over all earlier faults, or minus infinity."""
+        course = self._watch.course
+        if course.trial_began_s:
+            return course.trial_began_s[-1]
+        now_s = time.time()
+        if not self._schedule.is_idle:
+            return -math.inf
+        retried_s = max((fault.until_s + thresholds.RETRY_S for fault in self._schedule.spans()), default=-math.inf)
+        with self._watch.now() as seen:
+            return now_s if has_worked_since(seen, max(retried_s, self._looked_s)) else -math.inf
+
     def _next_look(self) -> _Look:
         flow = self._flow
         # An output command may not have run for a while, and an input cannot be overdue in a reading from before its time.
@@ -133,7 +188,7 @@ class Suspicions:
         pipeline = None
         if flow is not None and flow.outputs is not None:
             self._unchecked_s = min(self._unchecked_s, flow.take_unchecked_s())
-            pipeline = flow.pipeline_since(self._unchecked_s - _NEIGHBORS_S)
+            pipeline = flow.pipeline_since(self._unchecked_s - (_NEIGHBORS_S if flow.outputs.is_ordered else thresholds.IN_FLIGHT_S))
         recovery = self._watch.course.overdue_recovery
         ending = Ending(pipeline=pipeline, recoveries=[recovery] if recovery else [])
         is_idle = self._schedule.is_idle
@@ -141,7 +196,29 @@ class Suspicions:
         healed_s = max(fault.until_s for fault in faults) if faults and is_idle else math.inf
         with self._watch.now() as live:
             seen = attrs.evolve(snapshot_of(live), faults=faults, healed_s=healed_s, end_s=read_s)
-        return _Look(seen=seen, ending=ending, criteria=self._criteria, window=self._next_window(seen))
+        look = _Look(
+            seen=seen,
+            ending=ending,
+            criteria=self._criteria,
+            checked=self._checked,
+            settled_s=self._settled_s(),
+            titles=set(self._previous_titles),
+            window=self._next_window(seen),
+        )
+        now_s = time.time()
+        # Without trials, no wait notices a stall. The latest state may not show it, so the first look that can find one reads the window.
+        if not self._watch.course.trial_began_s and self._looked_s < healed_s + stuck_after_s(seen) <= now_s:
+            look.titles.add(kinds.STOPPED_WORKING.title)
+        self._due_s = now_s + self._longest_pause_s(look)
+        self._looked_s = now_s
+        return look
+
+    def _longest_pause_s(self, look: _Look) -> float:
+        """Returns how long the next look may wait. An input that is still missing after a recovery will soon be overdue."""
+        is_first_after_recovery = look.settled_s > self._looked_s
+        if is_first_after_recovery and self._flow is not None and self._flow.oldest_missing_s < look.settled_s - thresholds.IN_FLIGHT_S:
+            return min(MAX_PAUSE_S, overdue_after_s(look.seen))
+        return MAX_PAUSE_S
 
     def _next_window(self, seen: Observations) -> Window | None:
         """Returns the window that the run still needs, if that has advanced by a whole step."""
@@ -156,6 +233,7 @@ class Suspicions:
         if look.error is not None and not self._has_failed:
             self._schedule.note(f"a check for early signs of errors has failed with {look.error!r}; the final check is not affected")
             self._has_failed = True
+        self._checked = look.checked
         suspected = look.suspected
         findings = [
             each for each in suspected.findings if each.kind.name in _SURE_AT_FIRST_SIGHT or each.kind.title in self._previous_titles
@@ -167,7 +245,7 @@ class Suspicions:
             self._unchecked_s = math.inf
         needs_second_look = len(findings) < len(suspected.findings)
         needs_evidence = needs_second_look or (self.keeps_evidence and bool(findings))
-        if look.window is not None and not needs_evidence and _titles_of(look.suspected_in_window) <= _titles_of(suspected):
+        if look.window is not None and not needs_evidence:
             self._advance(look.window, look.suspected_in_window)
 
     def _advance(self, window: Window, remaining: Suspected) -> None:

@@ -6,6 +6,7 @@ import contextlib
 import sys
 import threading
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from types import SimpleNamespace
@@ -14,7 +15,7 @@ import pytest
 import time_machine
 
 from jepsen_like.application import kinds
-from jepsen_like.application.analysis import Suspected
+from jepsen_like.application.analysis import Suspected, suspect
 from jepsen_like.application.checks.retries import check_order
 from jepsen_like.application.findings import Finding
 from jepsen_like.application.inputs.ledger import FedInput
@@ -24,15 +25,15 @@ from jepsen_like.application.live import throttle
 from jepsen_like.application.live.flow import Flow
 from jepsen_like.application.live.watch import Watch
 from jepsen_like.application.logs import Logs
-from jepsen_like.application.observations import End, Observations, Process
+from jepsen_like.application.observations import End, Observations, Partition, Process
 from jepsen_like.application.open_transactions import has_open_transaction
 from jepsen_like.application.outputs.settings import Guarantee, Outputs
 from jepsen_like.application.running import suspicions
 from jepsen_like.application.verdict import Criteria
+from jepsen_like.application.window import EVENT_LISTS
 from tests.jepsen_like.application.build import Run
 from tests.jepsen_like.application.pipelines import verdict, write
 
-EVENT_LISTS = ("requests", "sends", "inputs", "markers", "positions", "deliveries", "lookups", "commits", "member_events", "leaderships")
 ALWAYS_DUE = SimpleNamespace(is_due=True, working=contextlib.nullcontext)
 
 
@@ -85,8 +86,8 @@ class Service:
         self.watch = Watch(self.captures, SimpleNamespace(processes=self.run.seen.processes), None)
         outputs = Outputs(topics=["invoices"], guarantee=Guarantee.EXACTLY_ONCE)
         self.flow = Flow(Input(topic="orders"), outputs, launcher=None, watch=self.watch, bootstrap="", scratch=Path(), faults_s=1)
-        schedule = SimpleNamespace(is_idle=True, spans=lambda: self.run.seen.faults, note=self.notes.append)
-        self.suspicions = suspicions.Suspicions(self.watch, self.flow, schedule, Criteria(outputs=outputs))
+        self.schedule = SimpleNamespace(is_idle=True, spans=lambda: self.run.seen.faults, note=self.notes.append)
+        self.suspicions = suspicions.Suspicions(self.watch, self.flow, self.schedule, Criteria(outputs=outputs))
         self._clock = clock
         self.run.join(0)
 
@@ -130,6 +131,56 @@ def test_work_and_kept_observations_do_not_grow(service: Service) -> None:
     assert lines_executed_by(lambda: service.work(16)) < 1.1 * early_lines
     assert len(service.captures.seen.requests) < 1.1 * early_count
     assert (service.captures.seen.item_count, service.notes) == (service.run.seen.item_count, [])
+
+
+@pytest.fixture
+def checked_batches(monkeypatch: pytest.MonkeyPatch) -> Counter[float]:
+    """Counts how often the checks get each of the service's batches as a new one, by its time."""
+    counts: Counter[float] = Counter()
+
+    def counting_suspect(seen: Observations, *arguments) -> Suspected:
+        counts.update(send.at_s for send in seen.sends if send.at_s > seen.complete_since_s)
+        return suspect(seen, *arguments)
+
+    monkeypatch.setattr(suspicions, "suspect", counting_suspect)
+    return counts
+
+
+def test_events_of_a_trial_are_checked_once(service: Service, checked_batches: Counter[float]) -> None:
+    for _ in range(20):
+        service.work(10)
+        service.watch.course.trial_began_s.append(time.time())
+    # Only the events from a second before a trial until its look are read again, because they may have been in flight.
+    assert {checked_batches[second] for second in range(12, 190) if second % 10 > 1} == {1}
+    assert max(checked_batches[second] for second in range(12, 190)) == 2
+
+
+def test_events_are_not_checked_again_and_again_during_a_fault(service: Service, checked_batches: Counter[float]) -> None:
+    service.work(20)
+    service.schedule.is_idle = False
+    service.work(15)
+    service.schedule.is_idle = True
+    service.work(8)
+    assert {checked_batches[second] for second in range(22, 35)} == {1}
+
+
+def test_failed_batch_is_kept_until_its_retry_shows_a_duplicate(service: Service) -> None:
+    audit = Partition("audit", 0)
+    service.work(20)
+    service.run.send(time.time(), "a", partition=audit, connection=8, responds=False)
+    service.work(30)
+    service.run.send(time.time(), "a", partition=audit, connection=9)
+    service.work(10)
+    assert [note.split(":")[0] for note in service.notes] == ["SUSPECTED duplicated-by-retry"]
+
+
+def test_loss_is_suspected_before_the_following_trial_has_ended(service: Service) -> None:
+    service.work(20)
+    service.step(copies=0)
+    service.work(1)
+    service.watch.course.trial_began_s.append(time.time() + 0.5)
+    service.work(5)
+    assert [note.split(":")[0] for note in service.notes] == ["SUSPECTED input-lost"]
 
 
 def test_previous_trial_and_baseline_are_kept(service: Service) -> None:
@@ -187,11 +238,15 @@ def test_old_transaction_stays_open_and_completes_its_input_when_it_commits(serv
     assert service.flow.completed_s(fed) == 21
 
 
-def test_window_that_looks_like_an_error_is_not_used(service: Service, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("is_in_window", [False, True], ids=["new events", "window"])
+def test_error_counts_only_if_the_new_events_and_the_window_both_show_it(
+    service: Service, monkeypatch: pytest.MonkeyPatch, is_in_window: bool
+) -> None:
     error = Suspected(findings=[Finding(kind=kinds.DUPLICATED, client=None, count=1, faults=[(None, 1)], example="")])
-    monkeypatch.setattr(suspicions, "suspect", lambda seen, *_: error if 0 < seen.complete_since_s < 40 else Suspected())
-    service.work(110)
-    assert (service.notes, service.captures.seen.complete_since_s >= 40) == ([], True)
+    service.work(30)
+    monkeypatch.setattr(suspicions, "suspect", lambda seen, *_: error if (len(seen.sends) > 20) == is_in_window else Suspected())
+    service.work(80)
+    assert service.notes == []
 
 
 def test_poll_does_not_wait_for_a_look(service: Service, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -205,7 +260,7 @@ def test_poll_does_not_wait_for_a_look(service: Service, monkeypatch: pytest.Mon
         return Suspected()
 
     monkeypatch.setattr(suspicions, "suspect", slow_suspect)
-    service.work(2)
+    service.work(20)
     assert not look_has_ended.is_set()
     poll_has_returned.set()
     assert look_has_ended.wait(10)

@@ -65,6 +65,10 @@ class Suspected:
     findings: Sequence[Finding] = ()
     lost_ids: Collection[str] = ()
 
+    @property
+    def titles(self) -> set[str]:
+        return {finding.kind.title for finding in self.findings}
+
 
 def suspect(seen: Observations, ending: Ending, criteria: Criteria) -> Suspected:
     """Applies the checks to a run that continues. `seen.healed_s` is the end of the latest fault, or infinite while one is active."""

@@ -1,8 +1,6 @@
 """Checks a run while its faults continue, and prints each error as soon as it is suspected. Only the final check decides the verdict.
 
-A *look* applies the checks to the new events, when the application has got over a fault. It runs in a thread of its own, so that no fault
-waits for it. Only if it finds an error does it check the whole window too, because a part of a sequence can look like an error, as half of
-an aborted transaction can.
+It begins a `Look` when the application has recovered from a fault. That runs in a thread of its own, so that no fault waits for it.
 
 Invariant: the run forgets only events that a look has checked, and none since the start of the previous trial.
 """
@@ -16,18 +14,19 @@ from typing import NamedTuple
 import attrs
 
 from jepsen_like.application import kinds, thresholds
-from jepsen_like.application.analysis import Suspected, suspect
+from jepsen_like.application.analysis import Suspected
 from jepsen_like.application.checks.losses import overdue_after_s
 from jepsen_like.application.checks.progress import stuck_after_s
 from jepsen_like.application.checks.recovery_state import has_worked_since
 from jepsen_like.application.faults.schedule import FaultSchedule
 from jepsen_like.application.findings import Finding
-from jepsen_like.application.live.flow import Flow, late_report_s
+from jepsen_like.application.live.flow import Flow
 from jepsen_like.application.live.throttle import Throttle
 from jepsen_like.application.live.watch import Watch
 from jepsen_like.application.observations import FaultSpan, Observations
 from jepsen_like.application.running.catch_up import patience_s
 from jepsen_like.application.running.checked import Checked
+from jepsen_like.application.running.look import Look
 from jepsen_like.application.verdict import Criteria, Ending
 from jepsen_like.application.window import Window, snapshot_of
 from raftkafka.cluster.threads import BackgroundThread
@@ -52,56 +51,6 @@ class _Key(NamedTuple):
     fault_s: float | None
 
 
-@attrs.define(kw_only=True)
-class _Look:
-    """One application of the checks. `window` is the one to which the run may advance afterwards."""
-
-    seen: Observations
-    ending: Ending
-    criteria: Criteria
-    checked: Checked
-    """What was checked before the look, and then after it."""
-    settled_s: float
-    """The latest time by which the application had got over all earlier faults."""
-    titles: set[str]
-    """The errors that it searches the whole window for. Those of the new events are added."""
-    window: Window | None
-    suspected: Suspected = attrs.field(factory=Suspected)
-    suspected_in_window: Suspected = attrs.field(factory=Suspected)
-    error: Exception | None = None
-
-    def run(self) -> None:
-        try:
-            self._check_new_events()
-            if self.titles:
-                self.suspected = self._suspect(self.ending)
-            if self.suspected.findings and self.window is not None:
-                self.suspected_in_window = self._suspect_in(self.window)
-        except Exception as error:  # The checks expect a run that has ended. The final one must still take place, and hides no error.
-            self.error = error
-
-    def _check_new_events(self) -> None:
-        pipeline = self.ending.pipeline
-        new = self.checked.with_new_events(self.seen, also_since_s=pipeline.since_s if pipeline else math.inf)
-        self.titles |= _titles_of(suspect(new, self.ending, self.criteria))
-        at_least_s = self.window.since_s if self.window else self.seen.complete_since_s
-        self.checked = self.checked.advanced(new, settled_s=self.settled_s, at_least_s=at_least_s)
-
-    def _suspect(self, ending: Ending) -> Suspected:
-        """Checks the window. Its beginning can look like an error too, so only the errors with the known titles count."""
-        suspected = suspect(self.seen, ending, self.criteria)
-        findings = [finding for finding in suspected.findings if finding.kind.title in self.titles]
-        return attrs.evolve(suspected, findings=findings) if findings else Suspected()
-
-    def _suspect_in(self, window: Window) -> Suspected:
-        window.apply_to(self.seen)
-        pipeline = self.ending.pipeline
-        if pipeline is not None:
-            since_s = window.since_s + late_report_s(pipeline.input)
-            pipeline = attrs.evolve(pipeline, fed=[fed for fed in pipeline.fed if fed.sent_s >= since_s])
-        return self._suspect(attrs.evolve(self.ending, pipeline=pipeline))
-
-
 class Suspicions:
     """`current` is the result of the latest look. If `keeps_evidence` is set, the run forgets nothing while it suspects an error."""
 
@@ -114,7 +63,7 @@ class Suspicions:
         self._criteria = criteria
         self._began_s = time.time()
         self._looks = Throttle(min_pause_s=MIN_PAUSE_S, max_pause_s=MAX_PAUSE_S, pause_per_cpu_time=PAUSE_PER_CPU_TIME)
-        self._running: tuple[_Look, BackgroundThread] | None = None
+        self._running: tuple[Look, BackgroundThread] | None = None
         self._checked = Checked()
         self._looked_s = self._began_s
         """When the latest look began."""
@@ -155,7 +104,7 @@ class Suspicions:
         look.run()
         self._conclude(look)
 
-    def _run(self, look: _Look) -> None:
+    def _run(self, look: Look) -> None:
         with self._looks.working():
             look.run()
 
@@ -170,7 +119,7 @@ class Suspicions:
         return self._settled_s() > self._looked_s
 
     def _settled_s(self) -> float:
-        """Returns the latest known time by which the application had got over all earlier faults, or minus infinity."""
+        """Returns the latest known time by which the application had recovered from all earlier faults, or minus infinity."""
         course = self._watch.course
         if course.trial_began_s:
             return course.trial_began_s[-1]
@@ -181,7 +130,7 @@ class Suspicions:
         with self._watch.now() as seen:
             return now_s if has_worked_since(seen, max(retried_s, self._looked_s)) else -math.inf
 
-    def _next_look(self) -> _Look:
+    def _next_look(self) -> Look:
         flow = self._flow
         # An output command may not have run for a while, and an input cannot be overdue in a reading from before its time.
         read_s = min([time.time(), *(reader.read_s for reader in (flow.command_readers if flow else ()))])
@@ -196,7 +145,7 @@ class Suspicions:
         healed_s = max(fault.until_s for fault in faults) if faults and is_idle else math.inf
         with self._watch.now() as live:
             seen = attrs.evolve(snapshot_of(live), faults=faults, healed_s=healed_s, end_s=read_s)
-        look = _Look(
+        look = Look(
             seen=seen,
             ending=ending,
             criteria=self._criteria,
@@ -213,7 +162,7 @@ class Suspicions:
         self._looked_s = now_s
         return look
 
-    def _longest_pause_s(self, look: _Look) -> float:
+    def _longest_pause_s(self, look: Look) -> float:
         """Returns how long the next look may wait. An input that is still missing after a recovery will soon be overdue."""
         is_first_after_recovery = look.settled_s > self._looked_s
         if is_first_after_recovery and self._flow is not None and self._flow.oldest_missing_s < look.settled_s - thresholds.IN_FLIGHT_S:
@@ -229,7 +178,7 @@ class Suspicions:
             return None
         return Window(baseline_end_s=baseline_end_s, since_s=since_s)
 
-    def _conclude(self, look: _Look) -> None:
+    def _conclude(self, look: Look) -> None:
         if look.error is not None and not self._has_failed:
             self._schedule.note(f"a check for early signs of errors has failed with {look.error!r}; the final check is not affected")
             self._has_failed = True
@@ -238,7 +187,7 @@ class Suspicions:
         findings = [
             each for each in suspected.findings if each.kind.name in _SURE_AT_FIRST_SIGHT or each.kind.title in self._previous_titles
         ]
-        self._previous_titles = _titles_of(suspected)
+        self._previous_titles = suspected.titles
         self.current = attrs.evolve(suspected, findings=findings)
         self._print_changes()
         if not suspected.findings:
@@ -253,12 +202,13 @@ class Suspicions:
         self._watch.narrow(window)
         if self._flow is not None:
             self._flow.refresh()
-        self._printed = {key: None for key in self._printed if key.title in _titles_of(remaining)}
+        remaining_titles = remaining.titles
+        self._printed = {key: None for key in self._printed if key.title in remaining_titles}
         for finding in remaining.findings:
             self._printed.update({_key_of(finding, fault): None for fault, _ in finding.faults})
 
     def _print_changes(self) -> None:
-        titles = _titles_of(self.current)
+        titles = self.current.titles
         for title in dict.fromkeys(key.title for key in self._printed if key.title not in titles):
             self._schedule.note(f"no longer suspected: {title}")
         self._printed = {key: None for key in self._printed if key.title in titles}
@@ -276,10 +226,6 @@ class Suspicions:
         if fault is not None and not finding.needs_no_fault:
             text += f" It began after the fault at {fault.at_s - self._watch.course.start_s:.1f} s: {fault.text}."
         return text
-
-
-def _titles_of(suspected: Suspected) -> set[str]:
-    return {finding.kind.title for finding in suspected.findings}
 
 
 def _key_of(finding: Finding, fault: FaultSpan | None) -> _Key:

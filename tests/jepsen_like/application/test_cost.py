@@ -28,7 +28,7 @@ from jepsen_like.application.logs import Logs
 from jepsen_like.application.observations import End, Observations, Partition, Process
 from jepsen_like.application.open_transactions import has_open_transaction
 from jepsen_like.application.outputs.settings import Guarantee, Outputs
-from jepsen_like.application.running import suspicions
+from jepsen_like.application.running import look, suspicions
 from jepsen_like.application.verdict import Criteria
 from jepsen_like.application.window import EVENT_LISTS
 from tests.jepsen_like.application.build import Run
@@ -142,7 +142,7 @@ def checked_batches(monkeypatch: pytest.MonkeyPatch) -> Counter[float]:
         counts.update(send.at_s for send in seen.sends if send.at_s > seen.complete_since_s)
         return suspect(seen, *arguments)
 
-    monkeypatch.setattr(suspicions, "suspect", counting_suspect)
+    monkeypatch.setattr(look, "suspect", counting_suspect)
     return counts
 
 
@@ -244,7 +244,7 @@ def test_error_counts_only_if_the_new_events_and_the_window_both_show_it(
 ) -> None:
     error = Suspected(findings=[Finding(kind=kinds.DUPLICATED, client=None, count=1, faults=[(None, 1)], example="")])
     service.work(30)
-    monkeypatch.setattr(suspicions, "suspect", lambda seen, *_: error if (len(seen.sends) > 20) == is_in_window else Suspected())
+    monkeypatch.setattr(look, "suspect", lambda seen, *_: error if (len(seen.sends) > 20) == is_in_window else Suspected())
     service.work(80)
     assert service.notes == []
 
@@ -259,7 +259,7 @@ def test_poll_does_not_wait_for_a_look(service: Service, monkeypatch: pytest.Mon
         look_has_ended.set()
         return Suspected()
 
-    monkeypatch.setattr(suspicions, "suspect", slow_suspect)
+    monkeypatch.setattr(look, "suspect", slow_suspect)
     service.work(20)
     assert not look_has_ended.is_set()
     poll_has_returned.set()

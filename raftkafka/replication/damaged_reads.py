@@ -53,10 +53,10 @@ def read_for_consumer(
     hole = unaccepted_hole_at(partition, offset)
     if hole is None or offset >= end_offset:
         return log.read(offset, max_bytes=max_bytes, end_offset=end_offset, at_least_one_batch=at_least_one_batch)
-    if hole.is_missing:
+    if hole.is_missing or (hole.batches and offset >= hole.batches[-1].next_offset):
         return log.read_empty(hole, offset, end_offset=end_offset)
     position = hole.position
-    for header in hole.headers:
+    for header in hole.batches:
         if offset < header.next_offset <= end_offset:
             return log.read_unchecked(header, position)
         position += header.size_bytes

@@ -15,8 +15,8 @@ class Hole:
     end_offset: int
     position: int = 0
     end_position: int = 0
-    headers: tuple[BatchHeader, ...] = ()
-    """If the bytes are still batches with these offsets, and only their checksums are wrong, the headers of those batches."""
+    batches: tuple[BatchHeader, ...] = ()
+    """If the bytes are still batches, and only their checksums are wrong, their headers. Other offsets of the hole may have no batch."""
     is_missing: bool = True
     """Whether the batches are absent, because a file was removed or shortened. Otherwise they are corrupt."""
 
@@ -26,6 +26,12 @@ class Hole:
     @property
     def has_bytes(self) -> bool:
         return self.position < self.end_position
+
+    @property
+    def headers(self) -> tuple[BatchHeader, ...]:
+        """The headers of the `batches` if they have all offsets of the hole, so that nothing else can have been there."""
+        offset_count = sum(header.next_offset - header.base_offset for header in self.batches)
+        return self.batches if offset_count == self.end_offset - self.start_offset else ()
 
     @property
     def may_have_markers(self) -> bool:

@@ -196,18 +196,20 @@ class SegmentScanner:
         start_offset, start_position = self._content.end_offset, self._content.end_position
         headers = []
         position, offset = start_position, start_offset
-        while position < end_position and (header := self._header_at(position)) is not None and header.base_offset == offset:
+        while position < end_position and (header := self._header_at(position)) is not None:
+            if header.base_offset < offset or (header.base_offset > offset and not self._may_have_gaps):
+                break
             headers.append(header)
             position, offset = position + header.size_bytes, header.next_offset
         is_shortened = end_position == self._segment.size_bytes and self._is_incomplete_batch(start_position, start_offset)
         is_missing = start_position == end_position or is_shortened or any(map(_is_placeholder, headers))
-        has_intact_headers = (position, offset) == (end_position, end_offset) and not is_missing
+        has_intact_headers = position == end_position and offset <= end_offset and not is_missing
         return Hole(
             start_offset=start_offset,
             end_offset=end_offset,
             position=start_position,
             end_position=end_position,
-            headers=tuple(headers) if has_intact_headers else (),
+            batches=tuple(headers) if has_intact_headers else (),
             is_missing=is_missing,
         )
 

@@ -129,6 +129,7 @@ def _follow_log_start(replicas: Replicas, partition: Partition, offset: int) -> 
     Segments that an operator has put back stay until this follower sees the leader delete records again.
     """
     log = partition.log
+    partition.note_peer_start(offset)
     is_new_deletion = not log.damage.is_restored or UNKNOWN_OFFSET < partition.leader_deleted_end_offset < offset
     has_moved = is_new_deletion and log.advance_log_start(min(offset, partition.high_watermark))
     if has_moved:

@@ -12,6 +12,7 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE
 from raftkafka.metadata.damage_marks import Mark
 from raftkafka.replication.offset_queries import MAX_TIMESTAMP
+from raftkafka.storage.checkpoints import OFFSET_GAPS_FILE
 from raftkafka.storage.damage.state import LogDamage
 from raftkafka.storage.record_batch import HEADER_SIZE, Record, build_batch
 from tests.simulation.damaged_cluster import DAMAGES, DIRECTORY, NODES, VALUES, DamagedCluster, overwrite, segment, shorten
@@ -149,6 +150,28 @@ def test_partition_without_an_intact_replica_serves_what_apache_kafka_serves(dam
     assert cluster.consumed() == [*served, b"new", b"newer"]
 
 
+def test_consumer_gets_a_corrupt_batch_and_skips_the_missing_ones_after_it() -> None:
+    cluster = DamagedCluster((1,), min_isr=1)
+    cluster.stop([1])
+    overwrite(0, batch=3, position=HEADER_SIZE + 8, data=b"?")(cluster.machine(1).disk)
+    DAMAGES["middle segment removed"](cluster.machine(1).disk)
+    cluster.start(1, run_ms=3_000)
+    assert cluster.consumed() == [*VALUES[:3], b"re?ord-03", *VALUES[8:]]
+
+
+def test_consumer_gets_a_corrupt_batch_between_the_gaps_of_a_compacted_log() -> None:
+    cluster = DamagedCluster((1,), min_isr=1)
+    cluster.stop([1])
+    disk = cluster.machine(1).disk
+    overwrite(1, batch=1, position=HEADER_SIZE + 8, data=b"?")(disk)
+    data = disk.read_file(segment(1))
+    size_bytes = len(data) // 4
+    disk.replace_file(segment(1), data[size_bytes : 2 * size_bytes] + data[3 * size_bytes :])
+    disk.replace_file(f"{DIRECTORY}/{OFFSET_GAPS_FILE}", b"")
+    cluster.start(1, run_ms=3_000)
+    assert cluster.consumed() == [*VALUES[:4], b"re?ord-05", *VALUES[7:]]
+
+
 def test_consumer_must_seek_past_bytes_that_are_no_batches() -> None:
     cluster = DamagedCluster((1,), min_isr=1)
     DAMAGES["header zeroed"](cluster.machine(1).disk)
@@ -245,6 +268,19 @@ def test_follower_keeps_restored_segments_until_the_leader_deletes_records_again
     cluster.start(2, run_ms=2_000)
     cluster.delete_records(6)
     assert cluster.log(2).log_start_offset == 6
+
+
+def test_removed_follower_keeps_its_restored_segments() -> None:
+    cluster = DamagedCluster(properties={"log.retention.check.interval.ms": "200"})
+    backup = cluster.machine(2).disk.read_file(segment(0))
+    cluster.delete_records(4)
+    cluster.stop([2])
+    cluster.machine(2).disk.replace_file(segment(0), backup)
+    cluster.start(2, run_ms=2_000)
+    cluster.reassign(1, 3)
+    cluster.world.run_for(2_000)
+    assert cluster.partition.replicas == (1, 3)
+    assert VALUES[0] in cluster.strays(2)
 
 
 def test_segments_that_were_only_moved_away_follow_a_deletion_that_their_node_has_missed() -> None:

@@ -123,6 +123,7 @@ class LogManager:
                 log_of=self.get,
                 has_log_at=lambda path: any(log.directory == path for log in self),
                 high_watermark=lambda log: self.checkpointed_high_watermark(log.key),
+                replace_checkpoints=self._replace_checkpoints,
                 replaced=self._log_replaced,
                 directory_failed=self._directory_failed,
                 observe=self._observe,
@@ -634,6 +635,9 @@ class LogManager:
         log.on_corruption = self._log_corrupted
         log.damage.on_change = partial(self._damage_changed, log.key)
         self._damage_changed(log.key, None)
+
+    def _replace_checkpoints(self, directory: LogDirectory) -> None:
+        self._checkpoints.replace_now(directory)
 
     def _log_replaced(self, directory: LogDirectory, log: PartitionLog) -> None:
         """Switches to the new log object after a move."""

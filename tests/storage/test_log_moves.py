@@ -240,6 +240,44 @@ def test_move_keeps_a_log_start_offset_inside_a_batch() -> None:
     assert (world.log.log_start_offset, world.log.log_end_offset) == (4, 10)
 
 
+def test_earlier_checkpoint_of_the_target_does_not_replace_that_of_a_move() -> None:
+    world = World(2)
+    world.log.append_as_leader(bytearray(produced(*[b"%d" % number for number in range(10)])), leader_epoch=0, wall_ms=1000)
+    world.log.advance_log_start(4)
+    world.manager.checkpoint({KEY: 10})
+    slow_writes = [output for output in world.manager.drain() if isinstance(output, Persist)]
+    target = "b" if world.where == "a" else "a"
+    world.manager.move(PLACE, target)
+    finish_move(world)
+    for persist in slow_writes:
+        world.disk.persist(persist)
+        world.manager.persisted(persist.token)
+    assert b"events 0 4" in world.disk.read_file(f"{target}/log-start-offset-checkpoint")
+
+
+@pytest.mark.parametrize("is_restored", [False, True])
+def test_log_that_an_operator_has_moved_keeps_its_start(is_restored: bool) -> None:
+    world = World(2)
+    for _ in range(3):
+        world.append()
+        world.append()
+        world.log.roll()
+    source = world.log.directory
+    first_segment = world.disk.read_file(f"{source}/{0:020}.log")
+    world.log.advance_log_start(3)
+    world.manager.checkpoint({KEY: 6})
+    world.now_ms += 600_000
+    finish_move(world)
+    assert not world.disk.exists(f"{source}/{0:020}.log")
+    target = f"{'b' if world.where == 'a' else 'a'}/events-0"
+    world.disk.kill()
+    world.disk.rename(source, target)
+    if is_restored:
+        world.disk.replace_file(f"{target}/{0:020}.log", first_segment)
+    world.start()
+    assert (world.log.log_start_offset, world.log.damage.is_restored) == (0 if is_restored else 3, is_restored)
+
+
 def test_move_keeps_the_producer_state() -> None:
     world = World(3)
     batch = produced(b"once", producer_id=7, producer_epoch=0, base_sequence=0)

@@ -44,6 +44,7 @@ class Ports:
     log_of: Callable[[PartitionKey], PartitionLog | None]
     has_log_at: Callable[[str], bool]
     high_watermark: Callable[[PartitionLog], int]
+    replace_checkpoints: Callable[[LogDirectory], None]
     replaced: Callable[[LogDirectory, PartitionLog], None]
     directory_failed: Callable[[LogDirectory, str], None]
     observe: Callable[[ObservedEvent], None]
@@ -211,6 +212,7 @@ class LogRelocation:
             move,
             name=name,
             high_watermark=self._ports.high_watermark,
+            replace_checkpoints=self._ports.replace_checkpoints,
             observe=self._ports.observe,
             disabled_rules=self._disabled_rules,
         )

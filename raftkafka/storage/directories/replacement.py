@@ -17,6 +17,7 @@ from raftkafka.base.errors import DiskError
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.base.rules import Rules
 from raftkafka.base.scheduler import run_to_completion
+from raftkafka.storage.directories.log_directory import LogDirectory
 from raftkafka.storage.directories.moves import LogMove
 from raftkafka.storage.lifecycle.loading import replace_generation
 from raftkafka.storage.partition_log import PartitionLog
@@ -29,6 +30,7 @@ def replace_log(
     *,
     name: str,
     high_watermark: Callable[[PartitionLog], int],
+    replace_checkpoints: Callable[[LogDirectory], None],
     observe: Callable[[ObservedEvent], None],
     disabled_rules: Rules,
 ) -> PartitionLog:
@@ -41,8 +43,7 @@ def replace_log(
     copy.take_over(log)
     copy.close()
     target.note(copy, high_watermark(log))
-    for write in target.changed_checkpoints():
-        disk.replace_file(write.path, write.data)
+    replace_checkpoints(target)
     path = target.file(name)
     try:
         disk.rename(copy.directory, path)

@@ -97,6 +97,9 @@ class LogVerification:
 
         A higher offset deletes records on every replica, so it replaces a readable checkpoint only if a checksum covers it.
         """
+        former = self._moved_by_operator_from(directory, key, place)
+        if former is not None:
+            directory.log_start_offsets[place] = former.log_start_offsets.get(place, 0)
         bounds = self._recorded_bounds(directory, key)
         if bounds is None:
             return
@@ -118,6 +121,9 @@ class LogVerification:
             last_epoch = max((row.bounds.last_epoch for row in self._previous_rows(key)), default=0)
             bounds = LogBounds(directory.log_start_offsets.get(place, 0), end_offset, last_epoch=last_epoch)
         else:
+            former = self._moved_by_operator_from(directory, key, place)
+            if former is not None:  # The oldest file still tells which segments the operator has added.
+                recorded = recorded._replace(first_file_offset=self._previous[former].logs[key].bounds.first_file_offset)
             bounds = recorded
         return Expectation(
             bounds=bounds,
@@ -245,6 +251,12 @@ class LogVerification:
         if self.was_killed:
             return f"the previous process was killed and left no {BOUNDS_FILE} file"
         return f"the previous process could not write {BOUNDS_FILE}" if directory in self._unrecorded else None
+
+    def _moved_by_operator_from(self, directory: LogDirectory, key: PartitionKey, place: TopicPartition) -> LogDirectory | None:
+        """Returns the directory from which an operator has moved a log. The broker's own move first writes the target's checkpoints."""
+        if self.was_open(directory, key) or place in directory.recovery_points:
+            return None
+        return next((each for each in self._previous if self._current(each) is not None and self.was_open(each, key)), None)
 
     def _previous_rows(self, key: PartitionKey) -> list[RecordedLog]:
         """Returns what the previous process recorded for a log, even before a reboot. The offsets may then be out of date."""

@@ -9,7 +9,8 @@ from typing import Any
 import attrs
 
 from jepsen_like.application.activity import between
-from jepsen_like.application.observations import Observations, Partition, Send
+from jepsen_like.application.logs import Outcome, Outcomes
+from jepsen_like.application.observations import Observations, Send
 from jepsen_like.application.thresholds import IN_FLIGHT_S
 from jepsen_like.application.window import EVENT_LISTS, Window
 
@@ -29,26 +30,59 @@ class Checked:
             events[name] = _before(getattr(self.state, name), since_s) + between(getattr(seen, name), since_s, math.inf)
         return attrs.evolve(seen, complete_since_s=max(self.until_s, seen.complete_since_s), **events)
 
-    def advanced(self, new: Observations, *, settled_s: float, at_least_s: float) -> Checked:
+    @classmethod
+    def after_look_at(cls, new: Observations, *, settled_s: float) -> Checked:
         """Returns what is checked after a look at the result of `with_new_events`. No fault was in effect at `settled_s`."""
-        unchecked_sends = between(new.sends, self.until_s, math.inf)
-        decided_s = min(settled_s, _oldest_open_attempt_s(unchecked_sends)) - IN_FLIGHT_S
-        until_s = max(self.until_s, at_least_s, decided_s)
+        sends = between(new.sends, new.complete_since_s, math.inf)
+        undecided = [*_awaiting_retry(new, sends), *_in_unfinished_transactions(new, sends)]
+        decided_s = min([settled_s, *(send.at_s for send in undecided)]) - IN_FLIGHT_S
+        until_s = max(new.complete_since_s, decided_s)
         state = attrs.evolve(new)
         Window(baseline_end_s=-math.inf, since_s=until_s).apply_to(state)
-        return Checked(until_s=until_s, state=state)
+        return cls(until_s=until_s, state=state)
 
 
 def _before(events: Sequence[Any], end_s: float) -> list[Any]:
     return [event for event in events if event.at_s < end_s]
 
 
-def _oldest_open_attempt_s(sends: Sequence[Send]) -> float:
-    """Returns the time of the first batch that its producer may still retry, or infinity. Only a later success ends that."""
-    failed_s: dict[tuple[str, Partition], float] = {}
+def _awaiting_retry(seen: Observations, sends: Sequence[Send]) -> list[Send]:
+    """Returns the failed batches outside transactions that have a record which a running producer may still send again."""
+    failed: dict[int, Send] = {}
     for send in sends:
-        if send.has_failed:
-            failed_s.setdefault((send.client, send.partition), send.at_s)
-        else:
-            failed_s.pop((send.client, send.partition), None)
-    return min(failed_s.values(), default=math.inf)
+        if send.header.is_transactional:
+            continue
+        if send.has_failed and _is_running(seen, send):
+            for content in _contents(send):
+                failed.setdefault(content, send)
+        elif failed and not send.has_failed:  # Decoding is slow, and most batches follow no failure.
+            for content in _contents(send):
+                failed.pop(content, None)
+    return list(failed.values())
+
+
+def _in_unfinished_transactions(seen: Observations, sends: Sequence[Send]) -> list[Send]:
+    """Returns the batches of open transactions, and each running producer's first lost batch that no commit has followed."""
+    outcomes = Outcomes(seen)
+    in_open = []
+    lost: dict[int, Send] = {}
+    for send in sends:
+        if not send.header.is_transactional:
+            continue
+        outcome = outcomes.outcome_of(send)
+        if outcome is Outcome.UNDECIDED:
+            in_open.append(send)
+        elif outcome is Outcome.STORED:
+            lost.pop(send.header.producer_id, None)
+        elif _is_running(seen, send):
+            lost.setdefault(send.header.producer_id, send)
+    return [*in_open, *lost.values()]
+
+
+def _is_running(seen: Observations, send: Send) -> bool:
+    return seen.process_of(send.client, send.at_s).end is None
+
+
+def _contents(send: Send) -> list[int]:
+    """Returns a hash of each record's key and value. A retry may have new timestamps, headers and batch boundaries."""
+    return [hash((record.key, record.value)) for record in send.records()]

@@ -38,31 +38,39 @@ class Look:
 
     def run(self) -> None:
         try:
-            self._check_new_events()
-            if self.titles:
-                self.suspected = self._suspect(self.ending)
-            if self.suspected.findings and self.window is not None:
-                self.suspected_in_window = self._suspect_in(self.window)
+            self._check()
+            if self.window is not None:
+                self._rehearse(self.window)
         except Exception as error:  # The checks expect a run that has ended. The final one must still take place, and hides no error.
             self.error = error
 
-    def _check_new_events(self) -> None:
+    def _check(self) -> None:
         pipeline = self.ending.pipeline
         new = self.checked.with_new_events(self.seen, also_since_s=pipeline.since_s if pipeline else math.inf)
-        self.titles |= suspect(new, self.ending, self.criteria).titles
-        at_least_s = self.window.since_s if self.window else self.seen.complete_since_s
-        self.checked = self.checked.advanced(new, settled_s=self.settled_s, at_least_s=at_least_s)
+        in_new_events = suspect(new, self.ending, self.criteria)
+        self.titles |= in_new_events.titles
+        if new.complete_since_s == self.seen.complete_since_s == -math.inf:
+            self.suspected = in_new_events
+        elif self.titles:
+            self.suspected = self._with_known_titles(suspect(self.seen, self.ending, self.criteria))
+        self.checked = Checked.after_look_at(new, settled_s=self.settled_s)
 
-    def _suspect(self, ending: Ending) -> Suspected:
-        """Checks the window. Its beginning can look like an error too, so only the errors with the known titles count."""
-        suspected = suspect(self.seen, ending, self.criteria)
-        findings = [finding for finding in suspected.findings if finding.kind.title in self.titles]
-        return attrs.evolve(suspected, findings=findings) if findings else Suspected()
-
-    def _suspect_in(self, window: Window) -> Suspected:
+    def _rehearse(self, window: Window) -> None:
+        """Checks the next window if it would forget a suspicion or an undecided event, and rejects it if the rest looks like an error."""
+        forgets_undecided = self.checked.until_s < window.since_s
+        if not self.suspected.findings and not forgets_undecided:
+            return
         window.apply_to(self.seen)
         pipeline = self.ending.pipeline
         if pipeline is not None:
             since_s = window.since_s + late_report_s(pipeline.input)
             pipeline = attrs.evolve(pipeline, fed=[fed for fed in pipeline.fed if fed.sent_s >= since_s])
-        return self._suspect(attrs.evolve(self.ending, pipeline=pipeline))
+        remaining = suspect(self.seen, attrs.evolve(self.ending, pipeline=pipeline), self.criteria)
+        self.suspected_in_window = self._with_known_titles(remaining)
+        if forgets_undecided and not remaining.titles <= self.suspected.titles:
+            self.window = None
+
+    def _with_known_titles(self, suspected: Suspected) -> Suspected:
+        """Leaves out the errors that only a window shows, because its beginning can look like an error too."""
+        findings = [finding for finding in suspected.findings if finding.kind.title in self.titles]
+        return attrs.evolve(suspected, findings=findings) if findings else Suspected()

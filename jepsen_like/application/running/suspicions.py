@@ -126,9 +126,9 @@ class Suspicions:
         now_s = time.time()
         if not self._schedule.is_idle:
             return -math.inf
-        retried_s = max((fault.until_s + thresholds.RETRY_S for fault in self._schedule.spans()), default=-math.inf)
+        since_s = max([self._looked_s, *(fault.until_s for fault in self._schedule.spans())])
         with self._watch.now() as seen:
-            return now_s if has_worked_since(seen, max(retried_s, self._looked_s)) else -math.inf
+            return now_s if has_worked_since(seen, since_s) else -math.inf
 
     def _next_look(self) -> Look:
         flow = self._flow
@@ -155,10 +155,13 @@ class Suspicions:
             window=self._next_window(seen),
         )
         now_s = time.time()
-        # Without trials, no wait notices a stall. The latest state may not show it, so the first look that can find one reads the window.
-        if not self._watch.course.trial_began_s and self._looked_s < healed_s + stuck_after_s(seen) <= now_s:
-            look.titles.add(kinds.STOPPED_WORKING.title)
         self._due_s = now_s + self._longest_pause_s(look)
+        # Without trials, no wait notices a stall. The latest state may not show it, so the first look that can find one reads the window.
+        stalled_s = math.inf if self._watch.course.trial_began_s else healed_s + stuck_after_s(seen)
+        if now_s < stalled_s:
+            self._due_s = min(self._due_s, stalled_s)
+        elif self._looked_s < stalled_s:
+            look.titles.add(kinds.STOPPED_WORKING.title)
         self._looked_s = now_s
         return look
 

@@ -31,7 +31,7 @@ from jepsen_like.application.outputs.settings import Guarantee, Outputs
 from jepsen_like.application.running import look, suspicions
 from jepsen_like.application.verdict import Criteria
 from jepsen_like.application.window import EVENT_LISTS
-from tests.jepsen_like.application.build import Run
+from tests.jepsen_like.application.build import ORDERS, Run
 from tests.jepsen_like.application.pipelines import verdict, write
 
 ALWAYS_DUE = SimpleNamespace(is_due=True, working=contextlib.nullcontext)
@@ -125,10 +125,10 @@ def service(monkeypatch: pytest.MonkeyPatch) -> Iterator[Service]:
 
 def test_work_and_kept_observations_do_not_grow(service: Service) -> None:
     service.work(100)
-    early_lines = lines_executed_by(lambda: service.work(16))
+    early_lines = lines_executed_by(lambda: service.work(30))
     early_count = len(service.captures.seen.requests)
-    service.work(128)
-    assert lines_executed_by(lambda: service.work(16)) < 1.1 * early_lines
+    service.work(120)
+    assert lines_executed_by(lambda: service.work(30)) < 1.1 * early_lines
     assert len(service.captures.seen.requests) < 1.1 * early_count
     assert (service.captures.seen.item_count, service.notes) == (service.run.seen.item_count, [])
 
@@ -168,10 +168,31 @@ def test_failed_batch_is_kept_until_its_retry_shows_a_duplicate(service: Service
     audit = Partition("audit", 0)
     service.work(20)
     service.run.send(time.time(), "a", partition=audit, connection=8, responds=False)
+    service.work(1)
+    service.run.send(time.time(), "b", partition=audit, connection=9)
     service.work(30)
     service.run.send(time.time(), "a", partition=audit, connection=9)
     service.work(10)
     assert [note.split(":")[0] for note in service.notes] == ["SUSPECTED duplicated-by-retry"]
+
+
+def test_open_transaction_is_kept_until_its_abort_shows_a_dirty_read(service: Service) -> None:
+    service.work(20)
+    offset = service.run.end_offset
+    service.run.send(time.time(), "a", is_transactional=True, sequence=0)
+    service.run.fetch(time.time(), offset, offset + 1)
+    service.work(15)
+    service.run.end_transaction(time.time(), commits=False, partition=ORDERS)
+    service.work(10)
+    assert "SUSPECTED aborted-records-delivered" in [note.split(":")[0] for note in service.notes]
+
+
+def test_window_that_would_split_undecided_events_into_an_error_is_not_used(service: Service, monkeypatch: pytest.MonkeyPatch) -> None:
+    error = Suspected(findings=[Finding(kind=kinds.DUPLICATED, client=None, count=1, faults=[(None, 1)], example="")])
+    monkeypatch.setattr(look, "suspect", lambda seen, *_: error if 0 < seen.complete_since_s < 50 else Suspected())
+    service.schedule.is_idle = False
+    service.work(130)
+    assert (service.notes, service.captures.seen.complete_since_s >= 50) == ([], True)
 
 
 def test_loss_is_suspected_before_the_following_trial_has_ended(service: Service) -> None:

@@ -30,6 +30,8 @@ from raftkafka.faults.kinds import KINDS, MOMENTS
 _BETWEEN_INTERRUPTIONS_S = 5.0
 _BEGINNING_S = 0.1
 """A fault whose time has come shows as active within this time."""
+_FINAL_AFTER_S = 60.0
+"""The record of a fault no longer changes this long after the cluster has recovered from it."""
 
 
 class _Clock:
@@ -120,6 +122,8 @@ class FaultSchedule:
         )
         self._threads: list[BackgroundThread] = []
         self._shown_count = 0
+        self._final_spans: dict[int, FaultSpan | None] = {}
+        """By the index of their records. Describing every fault again would make each trial cost more than the one before."""
 
     @property
     def crashes(self) -> list[str]:
@@ -157,12 +161,14 @@ class FaultSchedule:
 
     def spans(self) -> list[FaultSpan]:
         """Returns the faults so far, including the active ones. One that has waited for a request in vain cannot explain anything."""
+        final_before_s = time.time() - _FINAL_AFTER_S
         spans = []
-        for record in list(self._nemesis.records):
-            trial = self._trial_at(record.began_s)
-            has_waited = trial is not None and trial.duration is Duration.UNTIL_HIT and record.ended_s is not None
-            if not (has_waited and record.has_missed_requests):
-                spans.append(_span_of(record, trial))
+        for index, record in enumerate(list(self._nemesis.records)):
+            span = self._final_spans[index] if index in self._final_spans else self._span_if_relevant(record)
+            if record.recovered_s is not None and record.recovered_s < final_before_s:
+                self._final_spans[index] = span
+            if span is not None:
+                spans.append(span)
         return sorted(spans, key=lambda fault: fault.at_s)
 
     def follow(self, plan: Sequence[Step], *, time_s: float = 0.0, completes: bool = True, between: Interruption | None = None) -> None:
@@ -245,6 +251,11 @@ class FaultSchedule:
         """Writes the fault log and the plan that replays it."""
         write_atomically(directory / "faults.txt", "".join(f"{printable(text)}\n" for text in self._nemesis.log))
         save_plan(directory, self._nemesis.records, start_s=self._began_s)
+
+    def _span_if_relevant(self, record: FaultRecord) -> FaultSpan | None:
+        trial = self._trial_at(record.began_s)
+        has_waited = trial is not None and trial.duration is Duration.UNTIL_HIT and record.ended_s is not None
+        return None if has_waited and record.has_missed_requests else _span_of(record, trial)
 
     def _trial_at(self, at_s: float) -> Trial | None:
         """Returns the trial that was in progress at a time."""

@@ -17,13 +17,14 @@ import time_machine
 from jepsen_like.application import kinds
 from jepsen_like.application.analysis import Suspected, suspect
 from jepsen_like.application.checks.retries import check_order
+from jepsen_like.application.faults import schedule
 from jepsen_like.application.findings import Finding
 from jepsen_like.application.inputs.ledger import FedInput
 from jepsen_like.application.inputs.pace import Pace
 from jepsen_like.application.inputs.settings import Input, InputRecord
 from jepsen_like.application.live import throttle
 from jepsen_like.application.live.flow import Flow
-from jepsen_like.application.live.watch import Watch
+from jepsen_like.application.live.watch import Course, Watch
 from jepsen_like.application.logs import Logs
 from jepsen_like.application.observations import End, Observations, Partition, Process
 from jepsen_like.application.open_transactions import has_open_transaction
@@ -285,6 +286,21 @@ def test_poll_does_not_wait_for_a_look(service: Service, monkeypatch: pytest.Mon
     assert not look_has_ended.is_set()
     poll_has_returned.set()
     assert look_has_ended.wait(10)
+
+
+def test_old_faults_are_described_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    records = [SimpleNamespace(began_s=at_s, recovered_s=at_s + 1) for at_s in (0, time.time())]
+    described = []
+
+    def describe(record, _trial):
+        described.append(record)
+        return SimpleNamespace(at_s=record.began_s)
+
+    monkeypatch.setattr(schedule, "Nemesis", lambda **_: SimpleNamespace(records=records))
+    monkeypatch.setattr(schedule, "_span_of", describe)
+    faults = schedule.FaultSchedule(None, {}, SimpleNamespace(course=Course()))
+    assert faults.spans() == faults.spans()
+    assert described == [*records, records[1]]
 
 
 def test_pause_does_not_grow_with_the_work_that_it_lets_pile_up(monkeypatch: pytest.MonkeyPatch) -> None:

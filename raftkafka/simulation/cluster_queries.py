@@ -113,8 +113,11 @@ def can_lose_records(world: World, name: str) -> bool:
     image = newest_image(world)
     if image is None:
         return False
+    all_registered = {machine for machine, node in running_nodes(world) if has_registered(node, image)}
+    if not all_registered:  # After a restart of all nodes, the image may not even have the partitions.
+        return False
     others = world.machines.keys() - {name}
-    registered = others & {machine for machine, node in running_nodes(world) if has_registered(node, image)}
+    registered = others & all_registered
     with_unreported_loss = {machine for machine in others - registered if world.machines[machine].loss_count}
     isrs = [set(map(machine_of, partition.isr)) for _, partition in partitions_of(image) if name in map(machine_of, partition.replicas)]
     return all(isr & registered and not isr & with_unreported_loss for isr in isrs)

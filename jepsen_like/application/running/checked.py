@@ -17,7 +17,7 @@ from jepsen_like.application.window import EVENT_LISTS, Window
 
 @attrs.frozen(kw_only=True)
 class Checked:
-    """The checks have finished with the events before `until_s`. Of those, `state` has only the ones that show the latest state."""
+    """The checks have finished with the events before `until_s`. `state` keeps the ones among them that show the latest state."""
 
     until_s: float = -math.inf
     state: Observations = attrs.field(factory=Observations)

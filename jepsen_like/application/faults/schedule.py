@@ -30,8 +30,6 @@ from raftkafka.faults.kinds import KINDS, MOMENTS
 _BETWEEN_INTERRUPTIONS_S = 5.0
 _BEGINNING_S = 0.1
 """A fault whose time has come shows as active within this time."""
-_FINAL_AFTER_S = 60.0
-"""The record of a fault no longer changes this long after the cluster has recovered from it."""
 
 
 class _Clock:
@@ -161,11 +159,11 @@ class FaultSchedule:
 
     def spans(self) -> list[FaultSpan]:
         """Returns the faults so far, including the active ones. One that has waited for a request in vain cannot explain anything."""
-        final_before_s = time.time() - _FINAL_AFTER_S
         spans = []
         for index, record in enumerate(list(self._nemesis.records)):
+            is_final = record.recovered_s is not None  # This comes first, because another thread may be completing the record.
             span = self._final_spans[index] if index in self._final_spans else self._span_if_relevant(record)
-            if record.recovered_s is not None and record.recovered_s < final_before_s:
+            if is_final:
                 self._final_spans[index] = span
             if span is not None:
                 spans.append(span)

@@ -288,8 +288,8 @@ def test_poll_does_not_wait_for_a_look(service: Service, monkeypatch: pytest.Mon
     assert look_has_ended.wait(10)
 
 
-def test_old_faults_are_described_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    records = [SimpleNamespace(began_s=at_s, recovered_s=at_s + 1) for at_s in (0, time.time())]
+def test_recovered_faults_are_described_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    records = [SimpleNamespace(began_s=time.time() - 1, recovered_s=time.time()), SimpleNamespace(began_s=time.time(), recovered_s=None)]
     described = []
 
     def describe(record, _trial):

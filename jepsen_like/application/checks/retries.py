@@ -27,7 +27,7 @@ class _Stream(NamedTuple):
     process: Process
 
 
-class _Content(NamedTuple):
+class Content(NamedTuple):
     """Identifies a record by hashes, so that the memory in use does not grow with its size."""
 
     key_hash: int
@@ -85,8 +85,9 @@ def _plain_streams(seen: Observations) -> dict[_Stream, list[Send]]:
     return grouped(plain, lambda send: _Stream(send.client, send.partition, seen.process_of(send.client, send.at_s)))
 
 
-def _content_of(record: Record) -> _Content:
-    return _Content(key_hash=hash(record.key), value_hash=hash(record.value))
+def content_of(record: Record) -> Content:
+    """Returns what every retry of a record keeps."""
+    return Content(key_hash=hash(record.key), value_hash=hash(record.value))
 
 
 def _failure(send: Send) -> str:
@@ -98,7 +99,7 @@ def _failure(send: Send) -> str:
 # Dropped records
 
 
-def _failed_records(seen: Observations, logs: Logs, except_topics: Collection[str]) -> dict[_Content, _FailedRecord]:
+def _failed_records(seen: Observations, logs: Logs, except_topics: Collection[str]) -> dict[Content, _FailedRecord]:
     """Returns the last failed attempt of each record that its producer had the time to retry."""
     failed = {}
     for stream, sends in _plain_streams(seen).items():
@@ -108,7 +109,7 @@ def _failed_records(seen: Observations, logs: Logs, except_topics: Collection[st
         for send in sends:
             if send.has_failed and not logs.is_stored(send) and send.at_s < until_s:
                 for index, record in enumerate(send.records()):
-                    failed[_content_of(record)] = _FailedRecord(send=send, index=index)
+                    failed[content_of(record)] = _FailedRecord(send=send, index=index)
     return failed
 
 
@@ -124,7 +125,7 @@ def _could_retry_until_s(process: Process, sends: Sequence[Send]) -> float:
     return max(success_times, default=process.at_s)
 
 
-def _sent_again(seen: Observations, logs: Logs, failed: dict[_Content, _FailedRecord]) -> set[_Content]:
+def _sent_again(seen: Observations, logs: Logs, failed: dict[Content, _FailedRecord]) -> set[Content]:
     """Returns the failed records that another attempt has delivered. In another topic, they may have another key."""
     by_value = grouped(failed, lambda content: content.value_hash)
     sent_again = set()
@@ -159,7 +160,7 @@ class _AwaitedRetries:
         self._in_order: defaultdict[int, deque[_AwaitedRetry]] = defaultdict(deque)
         """The records of each key that nothing has overtaken yet, in the order of their first attempts."""
         self._stored_sequences: set[object] = set()
-        self._stored_without_response: set[_Content] = set()
+        self._stored_without_response: set[Content] = set()
 
     @property
     def is_empty(self) -> bool:
@@ -170,14 +171,14 @@ class _AwaitedRetries:
         if stored.header.producer_id >= 0:
             self._stored_sequences.add(stored.sequence)
         elif stored.has_failed:
-            self._stored_without_response.update(map(_content_of, stored.records()))
+            self._stored_without_response.update(map(content_of, stored.records()))
 
     def add(self, failed: Send) -> None:
         """Begins to wait for the records of a failed batch, unless an earlier attempt has stored them."""
         if failed.sequence in self._stored_sequences:
             return
         for record in failed.records():
-            if record.key is not None and _content_of(record) not in self._stored_without_response:
+            if record.key is not None and content_of(record) not in self._stored_without_response:
                 by_value = self._by_key.setdefault(hash(record.key), {})
                 if hash(record.value) not in by_value:
                     awaited = _AwaitedRetry(attempt=failed)
@@ -186,7 +187,7 @@ class _AwaitedRetries:
 
     def note_stored(self, record: Record, send: Send) -> _AwaitedRetry | None:
         """Notes that a stored record has overtaken the earlier ones of its key. Returns its own failed attempt, if it had one."""
-        key_hash, value_hash = _content_of(record)
+        key_hash, value_hash = content_of(record)
         if record.key is None or key_hash not in self._by_key:
             return None
         by_value = self._by_key[key_hash]

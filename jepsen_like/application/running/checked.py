@@ -9,6 +9,7 @@ from typing import Any
 import attrs
 
 from jepsen_like.application.activity import between
+from jepsen_like.application.checks.retries import Content, content_of
 from jepsen_like.application.logs import Outcome, Outcomes
 from jepsen_like.application.observations import Observations, Send
 from jepsen_like.application.thresholds import IN_FLIGHT_S
@@ -48,15 +49,15 @@ def _before(events: Sequence[Any], end_s: float) -> list[Any]:
 
 def _awaiting_retry(seen: Observations, sends: Sequence[Send]) -> list[Send]:
     """Returns the failed batches outside transactions that have a record which a running producer may still send again."""
-    failed: dict[int, Send] = {}
+    failed: dict[Content, Send] = {}
     for send in sends:
         if send.header.is_transactional:
             continue
         if send.has_failed and _is_running(seen, send):
-            for content in _contents(send):
+            for content in map(content_of, send.records()):
                 failed.setdefault(content, send)
         elif failed and not send.has_failed:  # Decoding is slow, and most batches follow no failure.
-            for content in _contents(send):
+            for content in map(content_of, send.records()):
                 failed.pop(content, None)
     return list(failed.values())
 
@@ -81,8 +82,3 @@ def _in_unfinished_transactions(seen: Observations, sends: Sequence[Send]) -> li
 
 def _is_running(seen: Observations, send: Send) -> bool:
     return seen.process_of(send.client, send.at_s).end is None
-
-
-def _contents(send: Send) -> list[int]:
-    """Returns a hash of each record's key and value. A retry may have new timestamps, headers and batch boundaries."""
-    return [hash((record.key, record.value)) for record in send.records()]

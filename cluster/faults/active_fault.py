@@ -74,7 +74,7 @@ class FaultRecord:
     ended_s: float | None = None
     """When the fault was removed."""
     recovered_s: float | None = None
-    """When its nodes served again and were back in every ISR."""
+    """When its nodes served again and were back in every ISR. The record does not change after that."""
 
     @property
     def roles(self) -> tuple[NodeRoles, ...]:

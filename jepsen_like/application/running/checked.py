@@ -48,15 +48,18 @@ def _before(events: Sequence[Any], end_s: float) -> list[Any]:
 
 
 def _awaiting_retry(seen: Observations, sends: Sequence[Send]) -> list[Send]:
-    """Returns the failed batches outside transactions that have a record which a running producer may still send again."""
+    """Returns the failed batches outside transactions that have a record which a running producer may still send again.
+
+    The successful attempt can come first, because a paused broker reads a request only when it resumes.
+    """
+    plain = [send for send in sends if not send.header.is_transactional]
     failed: dict[Content, Send] = {}
-    for send in sends:
-        if send.header.is_transactional:
-            continue
+    for send in plain:
         if send.has_failed and _is_running(seen, send):
             for content in map(content_of, send.records()):
                 failed.setdefault(content, send)
-        elif failed and not send.has_failed:  # Decoding is slow, and most batches follow no failure.
+    for send in plain:
+        if failed and not send.has_failed:  # Decoding is slow, and most trials leave no failure to follow.
             for content in map(content_of, send.records()):
                 failed.pop(content, None)
     return list(failed.values())

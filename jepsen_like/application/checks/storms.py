@@ -81,13 +81,17 @@ def _failed_retries(requests: Sequence[Request]) -> Iterator[Request]:
 
 def _bursts_during_faults(seen: Observations, requests: Sequence[Request], *, all_requests: Sequence[Request]) -> Iterator[list[Request]]:
     """Yields the requests of each second during a fault in which a client sent far more of them than usual."""
+    by_second = grouped(requests, lambda request: int(request.at_s))
+    bursts = [burst for burst in by_second.values() if len(burst) > thresholds.MAX_LOOKUPS_PER_SECOND]
+    if not bursts:  # The usual count takes every second of the run into account, so its cost grows with the run.
+        return
     first_second = int(all_requests[0].at_s)
     last_second = int(all_requests[-1].at_s)
     counts = Counter(int(request.at_s) for request in requests)
     usual_count = statistics.median(counts[second] for second in range(first_second, last_second + 1))
     # Many processes may start at once under one client id, and they may all reconnect at once too.
     count_at_start = counts[first_second] + counts[first_second + 1]
-    limit = max(thresholds.MAX_LOOKUPS_PER_SECOND, thresholds.STORM_FACTOR * usual_count, count_at_start)
-    for burst in grouped(requests, lambda request: int(request.at_s)).values():
+    limit = max(thresholds.STORM_FACTOR * usual_count, count_at_start)
+    for burst in bursts:
         if len(burst) > limit and fault_during(seen.faults, burst[0].at_s, burst[-1].at_s):
             yield burst

@@ -17,6 +17,7 @@ import time_machine
 from jepsen_like.application import kinds
 from jepsen_like.application.analysis import Suspected, suspect
 from jepsen_like.application.checks.retries import check_order
+from jepsen_like.application.checks.stalls import blocks
 from jepsen_like.application.faults import schedule
 from jepsen_like.application.findings import Finding
 from jepsen_like.application.inputs.ledger import FedInput
@@ -26,12 +27,15 @@ from jepsen_like.application.live import throttle
 from jepsen_like.application.live.flow import Flow
 from jepsen_like.application.live.watch import Course, Watch
 from jepsen_like.application.logs import Logs
-from jepsen_like.application.observations import End, Observations, Partition, Process
+from jepsen_like.application.observations import End, FaultSpan, Observations, Partition, Process
 from jepsen_like.application.open_transactions import has_open_transaction
 from jepsen_like.application.outputs.settings import Guarantee, Outputs
 from jepsen_like.application.running import look, suspicions
 from jepsen_like.application.verdict import Criteria
 from jepsen_like.application.window import EVENT_LISTS
+from raftkafka.base.errors import ErrorCode
+from raftkafka.cluster.faults.interference import Interference
+from raftkafka.protocol.api_keys import ApiKey
 from tests.jepsen_like.application.build import ORDERS, Run
 from tests.jepsen_like.application.pipelines import verdict, write
 
@@ -175,6 +179,36 @@ def test_failed_batch_is_kept_until_its_retry_shows_a_duplicate(service: Service
     service.run.send(time.time(), "a", partition=audit, connection=9)
     service.work(10)
     assert [note.split(":")[0] for note in service.notes] == ["SUSPECTED duplicated-by-retry"]
+
+
+def test_batch_that_fails_after_its_retry_is_not_awaited(service: Service, checked_batches: Counter[float]) -> None:
+    """A paused broker reads and rejects the first attempt only when it resumes."""
+    audit = Partition("audit", 0)
+    service.watch.course.trial_began_s.append(time.time())
+    service.work(4)
+    service.run.send(time.time(), "a", partition=audit, connection=9)
+    service.work(1)
+    service.run.send(time.time(), "a", partition=audit, connection=8, error=ErrorCode.NOT_LEADER_OR_FOLLOWER, stored=False)
+    service.work(5)
+    for _ in range(5):
+        service.watch.course.trial_began_s.append(time.time())
+        service.work(10)
+    assert {checked_batches[second] for second in range(12, 50) if second % 10 > 1} == {1}
+
+
+def test_requests_are_not_matched_with_old_faults_again(service: Service, monkeypatch: pytest.MonkeyPatch) -> None:
+    service.work(20)
+    rule = Interference(nodes=frozenset([1]), api_key=ApiKey.METADATA, at_s=10, until_s=11)
+    service.run.seen.faults.append(FaultSpan(kind="inject-error", text="", at_s=10, until_s=11, nodes=(1,), interferences=(rule,)))
+    matched = []
+    monkeypatch.setattr(blocks, "_blocks_of", lambda _, interference: matched.append(interference) or [])
+    service.work(20)
+    run_blocks = blocks.Blocks(service.run.seen)
+    run_blocks.blocked_s(20, 30, instance=1, node_id=1)
+    assert matched == []
+    for _ in range(2):
+        run_blocks.blocked_s(5, 30, instance=1, node_id=1)
+    assert matched == [rule]
 
 
 def test_open_transaction_is_kept_until_its_abort_shows_a_dirty_read(service: Service) -> None:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterator
+from functools import cached_property
 
 import attrs
 
@@ -26,16 +27,27 @@ class _Block:
 
 
 class Blocks:
-    """All blocks of a run."""
+    """All blocks of a run. They are computed on demand, because a run in progress asks only about its latest faults."""
 
     def __init__(self, seen: Observations) -> None:
-        broker_faults = [fault for fault in seen.faults if fault.instance is None]  # A stall begins only after a fault of its instance.
-        blocks = [block for fault in broker_faults for interference in fault.interferences for block in _blocks_of(seen, interference)]
-        self._blocks = Periods(blocks, lambda block: block.period)
+        self._seen = seen
+        self._by_interference: dict[int, list[_Block]] = {}
+        """The key is the identity of the interference, because those of different times can be equal."""
+
+    @cached_property
+    def _interferences(self) -> Periods[Interference]:
+        # A stall begins only after a fault of its instance.
+        broker_faults = [fault for fault in self._seen.faults if fault.instance is None]
+        interferences = [interference for fault in broker_faults for interference in fault.interferences]
+        return Periods(interferences, lambda each: (each.at_s, each.until_s + each.delay_s))
 
     def blocked_s(self, begin_s: float, end_s: float, *, instance: int, node_id: int) -> float:
         """Returns for how much of a period the run kept an instance from working with a node."""
-        blocks = self._blocks.overlapping(begin_s, end_s)
+        blocks = []
+        for interference in self._interferences.overlapping(begin_s, end_s):
+            if id(interference) not in self._by_interference:
+                self._by_interference[id(interference)] = list(_blocks_of(self._seen, interference))
+            blocks += self._by_interference[id(interference)]
         periods = [block.period for block in blocks if block.instance == instance or node_id in block.unusable_nodes]
         return covered_s(periods, begin_s, end_s)
 

@@ -112,6 +112,9 @@ class Disk(Protocol):
         This blocks the whole node, so it is only for rare writes. `Persist.writes` does the same without blocking.
         """
 
+    def fsync(self, path: str) -> None:
+        """Returns when a file, or its deletion, is durable. Like `replace_file`, this blocks the whole node."""
+
     def rename(self, path: str, new_path: str) -> None:
         """Renames a file or directory. Open files stay usable, including those directly inside a renamed directory."""
 

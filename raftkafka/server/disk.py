@@ -273,6 +273,9 @@ class PosixDisk:
     def replace_file(self, path: str, data: bytes) -> None:
         self.persist(Persist(0, writes=(FileWrite(path, data),)))
 
+    def fsync(self, path: str) -> None:
+        self.persist(Persist(0, syncs=(path,)))
+
     def rename(self, path: str, new_path: str) -> None:
         self.raise_if_failed(path)
         self.raise_if_failed(new_path)

@@ -347,6 +347,10 @@ class SimDisk:
         self.blocking_fsyncs += FSYNCS_PER_REPLACE
         self._replace(path, data)
 
+    def fsync(self, path: str) -> None:
+        self.blocking_fsyncs += FSYNCS_PER_REPLACE  # The file and its directory.
+        self.persist(Persist(0, syncs=(path,)))
+
     def _replace(self, path: str, data: bytes) -> None:
         self.take_space(path, len(data))
         self.moved_bytes += len(data)

@@ -56,14 +56,19 @@ class StrayLog:
             self._disk.rename(path, self._file(path.rpartition("/")[2]))
 
     def copy(self, segment: LogSegment, *, position: int, base_offset: int) -> None:
-        """Copies a segment from `position` on to a new segment here. It blocks the node for as long as that takes."""
+        """Copies a segment from `position` on to a new segment here. It blocks the node until the copy is durable.
+
+        The caller then truncates the original, and a power failure must not keep only that truncation.
+        """
         size_bytes = segment.file_size_bytes()
         if position < size_bytes:
-            with contextlib.closing(self._disk.open(self._file(f"{base_offset:020d}{LOG_SUFFIX}"), create=True)) as file:
+            path = self._file(f"{base_offset:020d}{LOG_SUFFIX}")
+            with contextlib.closing(self._disk.open(path, create=True)) as file:
                 for start in range(position, size_bytes, COPY_CHUNK_BYTES):
                     file.append([segment.read_bytes(start, min(COPY_CHUNK_BYTES, size_bytes - start))])
+            self._disk.fsync(path)
             if aborts := [entry for entry in segment.transaction_index.entries if entry.last_offset >= base_offset]:
-                write_new_file(self._disk, self._file(f"{base_offset:020d}{TRANSACTION_INDEX_SUFFIX}"), encode_aborted(aborts))
+                self._disk.replace_file(self._file(f"{base_offset:020d}{TRANSACTION_INDEX_SUFFIX}"), encode_aborted(aborts))
 
     def _file(self, name: str) -> str:
         if self._path is None:

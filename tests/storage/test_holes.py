@@ -14,12 +14,14 @@ from raftkafka.base.scheduler import run_to_completion
 from raftkafka.config.topic import LogConfig
 from raftkafka.simulation.faults.file_damage import damage_file
 from raftkafka.simulation.read_committed import committed_records
-from raftkafka.storage.bounds_file import BOUNDS_FILE
+from raftkafka.storage.bounds_file import BOUNDS_FILE, UNFINISHED_BOUNDS_FILE
+from raftkafka.storage.checkpoints import CLEAN_SHUTDOWN_FILE, LOG_START_OFFSET_FILE
 from raftkafka.storage.damage.lost_end import accept_end
 from raftkafka.storage.index import decode_aborted
 from raftkafka.storage.record_batch import HEADER_SIZE, ControlType, Record, batches, build_batch
 from raftkafka.storage.recovery.consistency import Expectation
 from raftkafka.storage.recovery.log_recovery import opening_log
+from raftkafka.storage.recovery.running_marker import RUNNING_FILE
 from raftkafka.storage.removal import Reason
 from tests.storage.compact_world import CompactWorld
 from tests.storage.log_world import DIRECTORY, KEY, SMALL, LogWorld, replicated
@@ -244,6 +246,55 @@ def test_restored_segments_are_remembered_after_a_power_failure() -> None:
     world.flush()
     world.reboot()
     assert world.log.damage.is_restored and world.values() == VALUES
+
+
+@pytest.mark.parametrize("how", STOPS)
+def test_restored_segments_are_remembered_after_a_start_with_a_full_disk(how: str) -> None:
+    world = filled()
+    backup = after_retention(world)
+    stop(world, "stopped")
+    for path, data in backup.items():
+        world.disk.replace_file(path, data)
+    checkpoint = world.disk.read_file(f"data/{LOG_START_OFFSET_FILE}")
+    world.restart()
+    stop(world, how)
+    world.disk.replace_file(f"data/{LOG_START_OFFSET_FILE}", checkpoint)
+    world.disk.rename(f"data/{BOUNDS_FILE}", f"data/{UNFINISHED_BOUNDS_FILE}")
+    world.restart()
+    assert world.values() == VALUES
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_power_failure_does_not_bring_back_restored_records_that_were_deleted_again(seed: int) -> None:
+    world = filled()
+    backup = after_retention(world)
+    stop(world, "stopped")
+    for path, data in backup.items():
+        world.disk.replace_file(path, data)
+    world.restart()
+    world.flush()
+    world.log.advance_log_start(2)
+    world.disk.replace_file(f"data/{LOG_START_OFFSET_FILE}", b"0\n1\nevents 0 2\n")
+    world.power_failure(seed)
+    assert world.values() == VALUES[2:]
+
+
+def test_missing_transaction_index_is_noticed_after_a_start_with_a_full_disk() -> None:
+    """The failure of a disk also withdraws the running marker, so the next process cannot tell this exit from a power failure."""
+    world = LogWorld(ONE_SEGMENT)
+    write_transaction(world, b"aborted", ControlType.ABORT, sequence=0)
+    index_path = world.log.segments.active.transaction_index.path
+    world.log.roll()
+    write_transaction(world, b"committed", ControlType.COMMIT, sequence=1)
+    world.flush()
+    stop(world, "stopped")
+    world.restart()
+    world.disk.rename(f"data/{BOUNDS_FILE}", f"data/{UNFINISHED_BOUNDS_FILE}")
+    world.disk.delete(f"data/{RUNNING_FILE}")
+    world.disk.delete(f"data/{CLEAN_SHUTDOWN_FILE}")
+    world.disk.remove_externally(index_path)
+    world.restart()
+    assert read_committed(world) == [b"committed"]
 
 
 @pytest.mark.parametrize("position", [9, 31], ids=["producer id", "last stable offset"])
@@ -640,6 +691,18 @@ def test_stray_log_gets_the_index_entries_of_a_segment_that_is_copied_in_part() 
     _, second = world.log.aborted_transactions(0, 6)
     world.log.truncate_to(3, world.log.new_stray_log("a test", lambda event: None))
     assert decode_aborted(world.disk.read_file(f"{DIRECTORY}.1-stray/{3:020}.txnindex")) == [second]
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_records_that_are_set_aside_survive_a_power_failure(seed: int) -> None:
+    world = LogWorld(ONE_SEGMENT)
+    for sequence in range(2):
+        write_transaction(world, b"aborted", ControlType.ABORT, sequence=sequence)
+    world.flush()
+    world.log.truncate_to(3, world.log.new_stray_log("a test", lambda event: None))
+    stray_files = {path: world.disk.read_file(path) for path in world.disk.files_in(f"{DIRECTORY}.1-stray")}
+    world.power_failure(seed)
+    assert {path: world.disk.read_file(path) for path in stray_files if world.disk.exists(path)} == stray_files
 
 
 def test_records_that_are_missing_among_restored_segments_are_damage() -> None:

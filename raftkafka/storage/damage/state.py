@@ -147,11 +147,13 @@ class LogDamage:
         self._accepted = holes
 
     def _store(self, name: str, data: bytes | None) -> None:
-        """Writes a file of the log's directory durably, or deletes it if `data` is None."""
+        """Durably writes a file of the log's directory, or deletes it if `data` is None."""
+        path = f"{self._directory}/{name}"
         if data is None:
-            self._disk.delete(f"{self._directory}/{name}")
+            self._disk.delete(path)
+            self._disk.fsync(path)
         else:
-            self._disk.replace_file(f"{self._directory}/{name}", data)
+            self._disk.replace_file(path, data)
 
 
 def _ignore(reason: str | None) -> None:

@@ -125,13 +125,14 @@ class LogVerification:
             if former is not None:  # The oldest file still tells which segments the operator has added.
                 recorded = recorded._replace(first_file_offset=self._previous[former].logs[key].bounds.first_file_offset)
             bounds = recorded
+        has_lost_rows = self.is_live_copy or directory in self._unrecorded
         return Expectation(
             bounds=bounds,
             # If the checkpoints know no records, the log may have restarted at any offset since.
             knows_start=recorded is not None or bounds.start_offset < bounds.end_offset,
             knows_end=bounds is recorded,
             may_be_torn=not (directory.clean or self.was_killed or self._current(directory) is not None),
-            needs_scan=self.is_live_copy or any(row.state in _SCAN_STATES for row in self._previous_rows(key)),
+            needs_scan=has_lost_rows or any(row.state in _SCAN_STATES for row in self._previous_rows(key)),
         )
 
     def verify(self, directory: LogDirectory, log: PartitionLog, expected: Expectation | None) -> None:

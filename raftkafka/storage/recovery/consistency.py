@@ -32,7 +32,7 @@ class Expectation:
     may_be_torn: bool = True
     """Whether a power failure may have damaged the data above the recovery point."""
     needs_scan: bool = False
-    """Whether the previous process knew of damage, or the files were copied while it ran. Only a scan tells what they hold now."""
+    """Whether the previous process knew of damage or could not record its logs, or the files were copied while it ran."""
 
     def with_epochs_from(self, start_offset: int, *, has_predecessor: bool) -> Expectation:
         """Returns this expectation, corrected by the offset at which the log's leader epoch checkpoint begins.

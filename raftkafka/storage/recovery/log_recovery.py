@@ -190,7 +190,10 @@ class _Opening:
             if oldest_end_offset <= self.log_start_offset:  # Otherwise this broker had not deleted the files.
                 self.disk.replace_file(f"{self.directory}/{RESTORED_FILE}", b"")
                 self._is_restored = True
-                self.log_start_offset = segments[0].base_offset
+        # An earlier process may have found the segments, and failed to record the lower offset.
+        if self._is_restored and segments and segments[0].base_offset < self.log_start_offset:
+            self._former_start_offset = self._former_start_offset or self.log_start_offset
+            self.log_start_offset = segments[0].base_offset
         disposal: Disposal = Reason.RETENTION
         if self.is_checked and not knows_files:
             why = "the segments are below the log start offset, and an operator may have put them back"
@@ -202,7 +205,7 @@ class _Opening:
         """Opens a log that has at most the damage of a crash. Raises `CorruptRecord` for any other log."""
         disk, segments, epochs = self.disk, self._segments, self._epochs
         if self.expected.needs_scan:
-            raise CorruptRecord("the previous process had found damage, or was running when its files were copied")
+            raise CorruptRecord("the previous process had found damage, could not record its logs, or ran while its files were copied")
         if self._former_start_offset:
             raise CorruptRecord(f"the segments before offset {self._former_start_offset} are back")
         scanned: CrashRecovery | None = None

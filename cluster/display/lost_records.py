@@ -14,7 +14,7 @@ from raftkafka.cluster.state.snapshot import Snapshot
 from raftkafka.cluster.view import ClusterView, PartitionView
 from raftkafka.controller.log_comparison import best_logs, diverging_offsets, lost_offsets
 from raftkafka.metadata.control_messages import LogReport
-from raftkafka.protocol.messages.describe_failures import AWAITS_CONSENT, NotableLog
+from raftkafka.protocol.messages.describe_failures import AWAITS_CONSENT, NotableLog, UnreadableOffsets
 from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC
 
 Logs = Mapping[PartitionKey, Mapping[int, NotableLog]]
@@ -29,8 +29,9 @@ _OPEN_TRANSACTIONS = (
     "again. To abort it instead, run `kafka-transactions abort --topic TOPIC --partition N --start-offset OFFSET` after the election."
 )
 _COORDINATOR_LOSS = (
-    "A transaction that its coordinator forgets stays open, and blocks read_committed consumers. After the election, find such\n"
-    "transactions with `kafka-transactions find-hanging --broker-id NODE`, and end them with `kafka-transactions abort`."
+    "A transaction that its coordinator forgets can get the outcome of its producer's previous transaction, even if that was a commit.\n"
+    "Otherwise it stays open, and blocks read_committed consumers. After the election, find the open transactions with\n"
+    "`kafka-transactions find-hanging --broker-id NODE`, and end them with `kafka-transactions abort`."
 )
 
 
@@ -49,15 +50,15 @@ def holes_report(view: ClusterView, logs: Logs, *, everything: bool) -> str:
     lines = []
     for partition in view.partitions:
         damaged = {node_id: log for node_id, log in logs.get(partition.key, {}).items() if log.holes}
-        lines += [f"warning: {partition.id}: node {node_id} cannot read {_holes(log)}." for node_id, log in damaged.items()]
+        lines += [f"warning: {partition.id}: node {node_id} cannot read {_ranges(log.holes)}." for node_id, log in damaged.items()]
         if damaged and partition.leader_id >= 0:
             lines[-1] += f" {_prospect(view, partition, damaged)}"
     return "\n".join(_bounded(lines, everything=everything))
 
 
-def _holes(log: NotableLog) -> str:
-    ranges = listed([_offsets(hole.start_offset, hole.end_offset) for hole in log.holes])
-    return f"{_noun(sum(hole.end_offset - hole.start_offset for hole in log.holes))} {ranges}"
+def _ranges(ranges: Sequence[UnreadableOffsets]) -> str:
+    texts = dict.fromkeys(_offsets(each.start_offset, each.end_offset) for each in ranges)
+    return f"{_noun(sum(each.end_offset - each.start_offset for each in ranges))} {listed(list(texts))}"
 
 
 def _prospect(view: ClusterView, partition: PartitionView, damaged: Mapping[int, NotableLog]) -> str:
@@ -76,12 +77,14 @@ def _prospect(view: ClusterView, partition: PartitionView, damaged: Mapping[int,
 def _loss_of_damage(partition: PartitionView, view: ClusterView, logs: Logs) -> str:
     """Says what an unclean election of a partition with a leader gives up. It is empty if the damaged replicas need no consent."""
     by_node = logs.get(partition.key, {})
-    if waiting := [f"node {node_id}" for node_id, log in by_node.items() if log.availability == AWAITS_CONSENT]:
-        return f"the records that the leader lacks. They move to a stray log on {listed(waiting)}."
+    if waiting := {f"node {node_id}": log for node_id, log in by_node.items() if log.availability == AWAITS_CONSENT}:
+        lacked = [each for log in waiting.values() for each in log.lacked_by_leader]  # An earlier release does not report them.
+        loss = f"{_ranges(lacked)}, which" if lacked else "the records that"
+        return f"{loss} the leader lacks. They move to a stray log on {listed(list(waiting))}."
     is_any_intact = any(node_id not in by_node or not by_node[node_id].holes for node_id in _live_replicas(partition, view))
     if is_any_intact or partition.leader_id not in by_node:
         return ""
-    return f"{_holes(by_node[partition.leader_id])}, which consumers then skip."
+    return f"{_ranges(by_node[partition.leader_id].holes)}, which consumers then skip."
 
 
 def awaits_consent(partition: PartitionView, view: ClusterView, logs: Logs) -> bool:
@@ -169,7 +172,17 @@ def _loss(partition: PartitionView, view: ClusterView, logs: Logs) -> str:
         bound = "at most " if lost.start < end_offset else ""
         return f"{bound}{_noun(lost.stop - lost.start)} {_offsets(lost.start, lost.stop)}. {elected}"
     absent = [node_id for node_id in partition.awaited if node_id not in reports]
-    return f"any records from offset {end_offset} on, which {_any_of(absent)} may have. {elected}"
+    return f"any records from offset {end_offset} on, which {_any_of(absent)} may have.{_doubt(winner, reports[winner])} {elected}"
+
+
+def _doubt(node_id: NodeId, report: LogReport) -> str:
+    """Returns a sentence about the offsets above a replica's high watermark, at which another leader may have committed other records."""
+    high_watermark = min((offset + 1 for _, offset in report.recent_epochs), default=report.end_offset)
+    count = report.end_offset - high_watermark
+    if count <= 0:
+        return ""
+    offsets = f"{_noun(count)} {_offsets(high_watermark, report.end_offset)}".capitalize()
+    return f" {offsets} of node {node_id} may be uncommitted, and would then replace other records."
 
 
 def _winner(partition: PartitionView, view: ClusterView, logs: Logs) -> NodeId:

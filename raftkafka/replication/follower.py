@@ -162,11 +162,11 @@ def _continue_refetch(replicas: Replicas, partition: Partition, refetch: Refetch
         return FetchAction.MOVED if refetch.next_offset > offset else FetchAction.RETRY
     registration = replicas.image.partition(partition.key)
     has_consent = registration is not None and (replicas.node_id, Mark.MAY_SET_ASIDE) in registration.marks
-    if refetch.leader_lacks_records and not has_consent:
+    if refetch.lacked_by_leader and not has_consent:
         refetch.awaits_consent = True
         return FetchAction.WAIT_FOR_METADATA
     disposal: Disposal = Reason.DAMAGE
-    if has_consent and (refetch.leader_lacks_records or is_compacted(log)):
+    if has_consent and (refetch.lacked_by_leader or is_compacted(log)):
         disposal = log.new_stray_log("the log is damaged, and may have records that the leader lacks", replicas.outputs.append)
     partition.refetch = None
     _truncate(replicas, partition, refetch_offset(log), reason="damaged", disposal=disposal)

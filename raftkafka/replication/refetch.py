@@ -28,8 +28,8 @@ class Refetch:
     start_offset: int = -1
     next_offset: int = -1
     last_epoch: int = -1
-    leader_lacks_records: bool = False
-    """Whether the follower can read a record that the leader has not shown."""
+    lacked_by_leader: list[range] = attrs.field(factory=list)
+    """The offsets that the leader has not shown, although the follower can read a record among them."""
     awaits_consent: bool = False
     """Whether the leader has shown all that it has, and the follower keeps its log until an operator accepts the loss of the rest."""
 
@@ -68,7 +68,7 @@ class Refetch:
         """Advances past offsets for which the leader has no records."""
         if offset > self.next_offset:
             if not is_expected and _can_read_records(log, start_offset=self.next_offset, end_offset=offset):
-                self.leader_lacks_records = True
+                self.lacked_by_leader.append(range(self.next_offset, min(offset, log.log_end_offset)))
             self.next_offset = offset
 
 

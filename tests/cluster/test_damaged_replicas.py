@@ -242,6 +242,32 @@ def test_status_says_what_an_election_without_a_stopped_replica_would_lose(own_c
     assert consume(cluster, "t", 30) == VALUES[:30]
 
 
+def test_status_warns_that_the_records_above_the_high_watermark_can_replace_others(own_cluster: Start) -> None:
+    cluster = own_cluster()
+    _, follower = with_stale_follower(cluster)
+    (cluster.node(follower).data_dir / "replication-offset-checkpoint").write_text("0\n1\nt 0 14\n")
+    cluster.start(follower)
+    run_advised_election(cluster, loss=f"The offsets 14 to 29 of node {follower} may be uncommitted, and would then replace other records.")
+
+
+def test_status_names_the_offsets_that_only_a_damaged_follower_has(own_cluster: Start) -> None:
+    cluster = own_cluster()
+    cluster.create_topic("t", replicas=2, config={"min.insync.replicas": "1", "segment.ms": "1"})
+    for value in VALUES[:4]:  # Each record gets a segment of its own.
+        produce(cluster, "t", [value])
+    leader = cluster.leader_of("t")
+    (follower,) = set(cluster.partition_view("t").replicas) - {leader}
+    cluster.stop(follower)
+    cluster.stop(leader)
+    for segment in sorted(segment_of(cluster, leader, "t").parent.glob("*.log"))[:2]:
+        for path in segment.parent.glob(f"{segment.stem}.*"):
+            path.unlink()
+    sorted(segment_of(cluster, follower, "t").parent.glob("*.log"))[1].unlink()
+    cluster.start(leader)
+    cluster.start(follower)
+    run_advised_election(cluster, loss="- t-0: the offsets 0 to 1, which the leader lacks.")
+
+
 def test_status_warns_that_an_election_leaves_transactions_open(own_cluster: Start) -> None:
     """The follower misses the commit, both in the topic and in the coordinator's log."""
     topic_settings = {"num.partitions": "1", "replication.factor": "2", "min.isr": "1"}

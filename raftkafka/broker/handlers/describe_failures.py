@@ -47,6 +47,7 @@ def _notable_logs(services: Services) -> list[NotableLog]:
             UnreadableOffsets(start_offset=max(hole.start_offset, report.start_offset), end_offset=hole.end_offset)
             for hole in partition.log.damage.unaccepted_holes
         ]
+        lacked = () if partition.refetch is None else partition.refetch.lacked_by_leader
         found.append(
             NotableLog(
                 topic_id=key.topic_id,
@@ -58,6 +59,7 @@ def _notable_logs(services: Services) -> list[NotableLog]:
                 expected_last_epoch=report.expected_last_epoch,
                 recent_epochs=[EpochStart(epoch=epoch, start_offset=start_offset) for epoch, start_offset in report.recent_epochs],
                 holes=holes,
+                lacked_by_leader=[UnreadableOffsets(start_offset=each.start, end_offset=each.stop) for each in lacked],
                 availability=_availability(services, partition),
                 open_transaction_offsets=_open_transaction_offsets(partition.log),
             )

@@ -56,6 +56,8 @@ class NotableLog:
     """The first offset of each transaction that would be open if this log led."""
     expected_last_epoch: int = field(INT64, "0+", tag=0)
     recent_epochs: list[EpochStart] = field(array(EpochStart), "0+", tag=1)
+    lacked_by_leader: list[UnreadableOffsets] = field(array(UnreadableOffsets), "0+", tag=2)
+    """If the log awaits consent, the offsets that the leader lacks."""
 
 
 @message("0", flexible="0+")

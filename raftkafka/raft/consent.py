@@ -60,12 +60,14 @@ class RecoveryPlan:
         return [directory for directory, each in self.voters.items() if each.distrust is not None or not each.log.end_offset]
 
     def describe_loss(self) -> str:
-        """Returns a sentence that says what the recovery loses."""
+        """Returns a text that says what the recovery loses."""
         count = self.required_end_offset - self.end_offset
         known = f" (at least {count} {'entry' if count == 1 else 'entries'})" if count > 0 else ", if there were any"
         return (
             f"This loses the metadata changes from offset {self.end_offset} on{known}, such as new topics, configs and leader elections. "
-            "The partitions of a lost topic are kept as stray logs, and a topic whose deletion is lost returns without its records."
+            "The partitions of a lost topic are kept as stray logs, and a topic whose deletion is lost returns without its records. "
+            "If a reassignment is lost, the former replicas start empty, and the others become stray logs. "
+            "If a longer retention is lost, the brokers soon delete the records that it kept, so back up the log directories first."
         )
 
 

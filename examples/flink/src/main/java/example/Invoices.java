@@ -62,6 +62,8 @@ public class Invoices {
             // Flink's default of one hour exceeds the brokers'
             // transaction.max.timeout.ms.
             .setProperty("transaction.timeout.ms", "600000")
+            // After a restart, the sink hangs for good if its first commit times out.
+            .setProperty("max.block.ms", "600000")
             .build();
 
         StreamExecutionEnvironment flink =

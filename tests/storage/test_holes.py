@@ -324,6 +324,19 @@ def test_restored_segments_need_not_reach_the_former_start_of_the_log() -> None:
         assert world.values() == VALUES[:restored_end_offset] + VALUES[start_offset:]
 
 
+@pytest.mark.parametrize("seed", range(10))
+def test_segments_that_a_start_has_deleted_do_not_seem_restored_after_a_graceful_shutdown_and_a_power_failure(seed: int) -> None:
+    world = filled()
+    start_offset = world.log.segments[2].base_offset
+    world.log.advance_log_start(start_offset)
+    world.flush()
+    stop(world, "stopped")
+    world.restart()
+    stop(world, "stopped")
+    world.power_failure(seed)
+    assert world.values() == VALUES[start_offset:]
+
+
 def test_segments_that_come_back_after_a_power_failure_are_set_aside() -> None:
     world = filled()
     backup = after_retention(world)

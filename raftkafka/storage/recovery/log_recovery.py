@@ -143,6 +143,7 @@ class _Opening:
     _deleted_end_offset: int = attrs.field(init=False, default=0)
     """The same offset, if this broker had deleted all records before it."""
     _is_restored: bool = attrs.field(init=False, default=False)
+    _has_removed_segments: bool = attrs.field(init=False, default=False)
 
     def find_files(self) -> None:
         """Lists the segments, and finishes what the previous process left unfinished."""
@@ -200,6 +201,7 @@ class _Opening:
             disposal = StrayLog(self.disk, self.directory, why=why, observe=self.observe)
         while len(segments) > 1 and segments[1].base_offset <= self.log_start_offset:
             remove_segment(self.disk, segments.pop(0), disposal)
+            self._has_removed_segments = True
 
     def opening_intact(self, *, clean: bool, nothing_lost: bool) -> Generator[int, None, PartitionLog]:
         """Opens a log that has at most the damage of a crash. Raises `CorruptRecord` for any other log."""
@@ -234,6 +236,8 @@ class _Opening:
             yield from requiring_consistency(log, self.expected, with_epochs=scanned is None or scanned.checkpoint is None)
         if clean:
             log.mark_clean()
+            if self._has_removed_segments:  # A graceful shutdown must make that durable. Otherwise the files could seem to be restored.
+                log.mark_changed()
         return log
 
     def opening_damaged(self, *, clean: bool) -> Generator[int, None, PartitionLog]:

@@ -48,7 +48,7 @@ from raftkafka.simulation.disk_cases.recovery import Operator
 from raftkafka.simulation.disk_cases.replicas import Replicas
 from raftkafka.simulation.disk_cases.runtime import Runtime, wait_until
 from raftkafka.simulation.disk_cases.stored_logs import StoredLog
-from raftkafka.simulation.disk_cases.wire import Wire
+from raftkafka.simulation.disk_cases.wire import Wire, partitions_in
 from raftkafka.simulation.world import Violation
 
 MARK_IS_GONE = "no mark outlives the damage"
@@ -288,12 +288,16 @@ class CaseRun:
             raise Violation(text, invariant=RECOVERY_WORKS)
         if topic == TOPIC and leader is not None:
             self.ledger.accept_loss(logs[leader], after_damage=after_damage[leader])
-            self._check_served("before the consent", patience_ms=GLANCE_MS)
+            # A follower that waits for the consent is not in sync. The high watermark may then stay below acknowledged records.
+            if len(partitions_in(self._wire.metadata(leader))[topic].isr_nodes) >= self.case.min_isr or not starts_later:
+                self._check_served("before the consent", patience_ms=GLANCE_MS)
         leader = self._operator.elect_unclean(topic)
         self.consents.append(topic)
         if topic == TOPIC:  # The election must pick the best log, so a batch beyond the end of the elected one stays expected.
             end_offset = max((batch.end_offset for batch in logs[leader].batches), default=0)
             self.ledger.accept_loss(logs[leader], after_damage=after_damage[leader], end_offset=end_offset)
+            if leader not in self._admin.replicas:  # The reassignment deletes its holes, with any batches that a later segment hides.
+                self.ledger.kept -= logs[leader].on_disk - logs[leader].ids
         else:
             self.ledger.forget_open_transactions()
 

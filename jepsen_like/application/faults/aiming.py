@@ -67,6 +67,11 @@ def rules_for(fault: ActiveFault, instance: Instance, api_keys: Sequence[ApiKey]
     return Conditions(rules=rules)
 
 
+def _commit_chance_s(commit_interval_s: float) -> float:
+    """Returns how long it takes to see that an instance does not commit."""
+    return thresholds.COMMIT_CHANCE_S + thresholds.COMMIT_CHANCE_FACTOR * commit_interval_s
+
+
 class Aim:
     """The aim of one fault at one instance. Each `await_` method returns whether its moment has come.
 
@@ -83,8 +88,7 @@ class Aim:
         self._held_ms = held_ms
         measured = watch.course.measured
         self._measured = measured
-        self._commit_chance_s = thresholds.COMMIT_CHANCE_S + thresholds.COMMIT_CHANCE_FACTOR * (measured.commit_interval_s or 0.0)
-        """How long it takes to see that the instance does not commit."""
+        self._commit_chance_s = _commit_chance_s(measured.commit_interval_s or 0.0)
         self._timeout_s = max(thresholds.MIN_AIM_S, self._commit_chance_s) + (measured.send_interval_s or 0.0)
         self._produces = measured.send_interval_s is not None
 
@@ -156,9 +160,11 @@ class Aim:
         has_measured_commits = self._measured.commit_interval_s is not None
         if self._await(moments.has_committed_without_output, self._commit_chance_s if has_measured_commits else self._timeout_s):
             return True
-        # The application was right not to commit, and the run has waited for long enough to know that.
+        # The application was right not to commit, if the run has waited for long enough to know that.
         self.deviation = "while its output was held back, during which it did not commit"
-        return has_measured_commits and not self._fault.cancelled.is_set()
+        with self._watch.now() as seen:  # The measurement leaves out a group that never reads its offsets, such as Flink's.
+            was_commit_due = has_measured_commits or _commit_chance_s(moments.usual_commit_interval_s(seen)) <= self._timeout_s
+        return was_commit_due and not self._fault.cancelled.is_set()
 
     def _await_handler(self) -> bool:
         moments = self._moments_from_now()

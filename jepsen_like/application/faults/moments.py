@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+import statistics
 import time
 from itertools import pairwise
 
@@ -56,6 +58,13 @@ class Moments:
         """Whether the coordinator has accepted a commit, outside a transaction, that the instance sent after a time."""
         commits = of_instance(seen, self.instance, since(seen.commits, begin_s))
         return any(commit.is_accepted and not commit.is_transactional for commit in commits)
+
+    def usual_commit_interval_s(self, seen: Observations) -> float:
+        """Returns the median time between the instance's commits before the fault, or infinity if it had fewer than three."""
+        commits = of_instance(seen, self.instance, seen.commits)
+        times_s = sorted({commit.at_s for commit in commits if commit.is_accepted and commit.at_s < self.began_s})
+        intervals_s = [after_s - before_s for before_s, after_s in pairwise(times_s)]
+        return statistics.median(intervals_s) if len(intervals_s) > 1 else math.inf
 
     def has_rejoined(self, seen: Observations) -> bool:
         """Whether a member of the instance has got a new generation. Its events from before the fault show the old one."""

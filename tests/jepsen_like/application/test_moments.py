@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import contextlib
+import threading
 from unittest.mock import Mock
 
 import pytest
 import time_machine
 
 from jepsen_like.application.activity import is_at_work
+from jepsen_like.application.faults.aiming import Aim
 from jepsen_like.application.faults.hits import Hits, due_in_start_s, may_still_come
 from jepsen_like.application.faults.moments import COMMIT_KEYS, Moments
 from jepsen_like.application.measurements import Measurements
@@ -108,6 +110,23 @@ def test_backlog_consists_of_the_uncommitted_records_that_the_instance_has_fetch
     run.fetch(1, 0, 9)
     run.commit(2, committed)
     assert Moments(instance=instance, began_s=3, since_s=3).holds_uncommitted_records(run.seen) is expected
+
+
+@pytest.mark.parametrize(
+    ("commit_times_s", "has_come"), [((1, 2, 3), True), ((1, 2, 3, 4, 60), True), ((1, 2), False), ((1, 31, 61), False)]
+)
+def test_missing_commit_counts_if_an_unmeasured_group_commits_often(
+    monkeypatch: pytest.MonkeyPatch, commit_times_s: tuple[int, ...], has_come: bool
+) -> None:
+    run = Run()
+    for offset, at_s in enumerate(commit_times_s):
+        run.commit(at_s, offset)
+    watch = Mock(now=lambda: contextlib.nullcontext(run.seen))
+    watch.course.measured = Measurements(send_interval_s=0.1)
+    aim = Aim(Mock(cancelled=threading.Event()), Mock(number=1), watch=watch, flow=None, held_ms=0)
+    monkeypatch.setattr(aim, "_hold_back", lambda *_: Moments(instance=1, began_s=70, since_s=70))
+    monkeypatch.setattr(aim, "_await", Mock(side_effect=[True, False]))  # A Produce request is held back, and no commit follows.
+    assert aim.await_moment("commit") is has_come
 
 
 def test_work_before_a_slow_kill_does_not_end_the_faults_of_the_start(monkeypatch: pytest.MonkeyPatch) -> None:

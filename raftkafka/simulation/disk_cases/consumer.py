@@ -29,6 +29,8 @@ class Reading:
     corrupt: list[Batch] = attrs.Factory(list)
     """The batches with wrong checksums that librdkafka would have delivered."""
     stuck: dict[int, str] = attrs.Factory(dict)
+    end_offset: int | None = None
+    """The high watermark or the last stable offset of the last response, or None if no fetch has succeeded."""
 
 
 @attrs.define(eq=False, kw_only=True)
@@ -41,19 +43,18 @@ class Consumer:
     patience_ms: int
     _reading: Reading = attrs.field(factory=Reading, init=False)
     _position: int = attrs.field(default=0, init=False)
-    _end_offset: int | None = attrs.field(default=None, init=False)
     _obstacle: str = attrs.field(default="", init=False)
 
     def read(self) -> Reading:
         """Reads from the log start offset to the high watermark, or to the last stable offset."""
-        stuck = self._reading.stuck
-        while (self._end_offset is None or self._position < self._end_offset) and len(stuck) < MAX_SEEKS:
+        reading, stuck = self._reading, self._reading.stuck
+        while (reading.end_offset is None or self._position < reading.end_offset) and len(stuck) < MAX_SEEKS:
             if not wait_until(self.wire.runtime, self._advance, timeout_ms=0 if stuck else self.patience_ms):
                 stuck[self._position] = self._obstacle
                 self._position += 1
                 if self.wire.find_leader(TOPIC) is None:
                     break
-        return self._reading
+        return reading
 
     def _advance(self) -> bool:
         """Fetches once. Returns whether the position has advanced or is at the end."""
@@ -65,10 +66,10 @@ class Consumer:
             if result is not None and result.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
                 self._position = max(self._position, self._log_start_offset())
             return self._position > before
-        self._end_offset = result.last_stable_offset if self.reads_committed else result.high_watermark
+        end_offset = self._reading.end_offset = result.last_stable_offset if self.reads_committed else result.high_watermark
         self._deliver(result)
-        self._obstacle = "a corrupt or outdated batch" if result.records else f"no records, although the log ends at {self._end_offset}"
-        return self._position > before or self._position >= self._end_offset
+        self._obstacle = "a corrupt or outdated batch" if result.records else f"no records, although the log ends at {end_offset}"
+        return self._position > before or self._position >= end_offset
 
     def _fetch(self) -> PartitionData | None:
         partition = FetchPartition(partition=0, fetch_offset=self._position, partition_max_bytes=self.fetch_bytes)

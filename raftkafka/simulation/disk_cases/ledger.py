@@ -197,9 +197,9 @@ class Ledger:
             text = f"{when}, no disk has the acknowledged batches at {offsets_of(destroyed)}, which the damage had left readable"
             raise Violation(text, invariant="no readable record is destroyed")
 
-    def require_all(self, received: Collection[Batch], leader: StoredLog, when: str) -> None:
-        """Checks what a `read_uncommitted` consumer has received."""
-        if missing := self.missing(received, leader):
+    def require_all(self, received: Collection[Batch], leader: StoredLog, when: str, *, end_offset: int | None = None) -> None:
+        """Checks what a `read_uncommitted` consumer has received. It may lack the batches from `end_offset` on."""
+        if missing := {each for each in self.missing(received, leader) if end_offset is None or each[0] < end_offset}:
             text = f"{when}, a consumer does not receive the acknowledged batches at {offsets_of(missing)}, which were readable on a disk"
             raise Violation(text, invariant="no readable record is hidden")
         tombstones = self._tombstone_offsets().values()  # The cleaner changes the checksum of a tombstone's batch.

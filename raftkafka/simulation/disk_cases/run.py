@@ -289,15 +289,15 @@ class CaseRun:
         if topic == TOPIC and leader is not None:
             self.ledger.accept_loss(logs[leader], after_damage=after_damage[leader])
             # A follower that waits for the consent is not in sync. The high watermark may then stay below acknowledged records.
-            if len(partitions_in(self._wire.metadata(leader))[topic].isr_nodes) >= self.case.min_isr or not starts_later:
-                self._check_served("before the consent", patience_ms=GLANCE_MS)
+            is_below_min_isr = len(partitions_in(self._wire.metadata(leader))[topic].isr_nodes) < self.case.min_isr
+            self._check_served("before the consent", patience_ms=GLANCE_MS, may_end_early=starts_later and is_below_min_isr)
         leader = self._operator.elect_unclean(topic)
         self.consents.append(topic)
         if topic == TOPIC:  # The election must pick the best log, so a batch beyond the end of the elected one stays expected.
             end_offset = max((batch.end_offset for batch in logs[leader].batches), default=0)
             self.ledger.accept_loss(logs[leader], after_damage=after_damage[leader], end_offset=end_offset)
             if leader not in self._admin.replicas:  # The reassignment deletes its holes, with any batches that a later segment hides.
-                self.ledger.kept -= logs[leader].on_disk - logs[leader].ids
+                self.ledger.kept -= logs[leader].hidden
         else:
             self.ledger.forget_open_transactions()
 
@@ -406,10 +406,13 @@ class CaseRun:
         if not has_open_transactions:
             self.ledger.require_all_committed(committed.batches, self._leader_log(), when)
 
-    def _check_served(self, when: str, *, patience_ms: int) -> tuple[Reading, Reading]:
-        """Checks and returns what a `read_uncommitted` and a `read_committed` consumer get, if they seek wherever they are stuck."""
+    def _check_served(self, when: str, *, patience_ms: int, may_end_early: bool = False) -> tuple[Reading, Reading]:
+        """Checks and returns what a `read_uncommitted` and a `read_committed` consumer get, if they seek wherever they are stuck.
+
+        With `may_end_early`, the high watermark need not cover the acknowledged batches.
+        """
         everything = self.read(reads_committed=False, patience_ms=patience_ms)
-        self.ledger.require_all(everything.batches, self._leader_log(), when)
+        self.ledger.require_all(everything.batches, self._leader_log(), when, end_offset=everything.end_offset if may_end_early else None)
         committed = self.read(reads_committed=True, patience_ms=patience_ms)
         self.ledger.require_none_aborted([*committed.batches, *committed.corrupt], when)
         return everything, committed

@@ -68,7 +68,9 @@ class StoredLog:
     batches: tuple[Batch, ...] = ()
     aborted: frozenset[Abort] = frozenset()
     on_disk: frozenset[BatchId] = frozenset()
-    """Also has the batches that no broker serves: those in stray logs, and those that a later segment hides."""
+    """Also has the batches that no broker serves: those in stray logs, and the `hidden` ones."""
+    hidden: frozenset[BatchId] = frozenset()
+    """The batches that are only in the part of a segment that the next segment overlaps."""
 
     @property
     def ids(self) -> set[BatchId]:
@@ -137,7 +139,9 @@ def read_log(files: Files, topic: str, topic_id: bytes) -> StoredLog:
         return StoredLog(on_disk=on_disk)
     own = {int(Path(path).stem): batches for path, batches in segments.items() if path.startswith(f"{directory}/")}
     batches = [batch for start, end in pairwise([*own, math.inf]) for batch in own[int(start)] if batch.base_offset < end]
+    in_stray_logs = {batch.id for path, found in segments.items() if not path.startswith(f"{directory}/") for batch in found}
     return StoredLog(
+        hidden=on_disk.difference(in_stray_logs, (batch.id for batch in batches)),
         start_offset=min(own, default=0),
         batches=tuple(sorted(batches, key=lambda batch: batch.base_offset)),
         on_disk=on_disk,

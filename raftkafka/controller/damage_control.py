@@ -13,9 +13,8 @@ from raftkafka.base.ids import NO_NODE, PartitionKey
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.decision import Decision
-from raftkafka.controller.election import Election, PartitionTarget, change_partition
-from raftkafka.controller.leader_changes import active_brokers, may_lead, observe_changes
-from raftkafka.controller.policy import TopicPolicy
+from raftkafka.controller.election import Election, PartitionTarget
+from raftkafka.controller.leader_changes import PartitionChanger, observe_changes
 from raftkafka.metadata.control_messages import BrokerHeartbeat
 from raftkafka.metadata.damage_marks import Mark, mark_record
 from raftkafka.metadata.image import MetadataImage
@@ -25,8 +24,7 @@ from raftkafka.metadata.records import PartitionChangeRecord, Record
 def decide_damage_marks(image: MetadataImage, request: BrokerHeartbeat, settings: BrokerSettings) -> Decision:
     """Brings the marks of the sender's replicas up to date, together with the ISR changes and elections that follow from them."""
     node_id = request.node_id
-    policy = TopicPolicy(image, settings)
-    live = active_brokers(image)
+    changer = PartitionChanger(image, settings)
     marks: list[Record] = []
     changes: list[PartitionChangeRecord] = []
     events: list[ObservedEvent] = []
@@ -45,16 +43,7 @@ def decide_damage_marks(image: MetadataImage, request: BrokerHeartbeat, settings
             events.append(observed(kind, partition=f"{topic}-{key.partition}", node=node_id))
         elif not report.is_damaged:
             continue
-        change = change_partition(
-            key,
-            partition,
-            PartitionTarget(bumps_leader_epoch=has_changed and partition.leader != NO_NODE),
-            min_isr=policy.min_isr(topic, len(partition.replicas)),
-            election=Election.ONLINE,
-            may_lead=may_lead(image, partition, live),
-            decisions=settings.decisions,
-            disabled_rules=settings.disabled_rules,
-        )
-        if change is not None:
+        target = PartitionTarget(bumps_leader_epoch=has_changed and partition.leader != NO_NODE)
+        if change := changer.change(key, partition, target, Election.ONLINE):
             changes.append(change)
     return Decision(records=[*marks, *changes], observed=[*events, *observe_changes(image, changes)])

@@ -20,9 +20,8 @@ from raftkafka.base.ids import LOST_DIRECTORY_ID, NO_DIRECTORY_ID, DirectoryId, 
 from raftkafka.base.observed import observed
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.decision import Decision
-from raftkafka.controller.election import Election, PartitionTarget, change_partition
-from raftkafka.controller.leader_changes import active_brokers, changes_in_directories, may_lead, observe_changes
-from raftkafka.controller.policy import TopicPolicy
+from raftkafka.controller.election import PartitionTarget
+from raftkafka.controller.leader_changes import PartitionChanger, changes_in_directories, observe_changes
 from raftkafka.metadata.brokers import BrokerRegistration
 from raftkafka.metadata.control_messages import AssignedReplica, AssignReplicas, AssignReplicasReply
 from raftkafka.metadata.image import MetadataImage
@@ -72,71 +71,45 @@ def decide_assign_replicas(image: MetadataImage, request: AssignReplicas, settin
             )
         )
     offline: list[str] = []
-    assignment = _Assignment(image, broker, settings)
-    for replica in {(each.topic_id, each.partition): each for each in request.replicas}.values():
-        change = assignment.change(replica)
-        if change is not None:
-            changes.append(change)
-            if replica.directory == LOST_DIRECTORY_ID:
-                offline.append(f"{image.topics.by_id[replica.topic_id].name}-{replica.partition}")
+    changer = PartitionChanger(image, settings)
+    for key, replica in {PartitionKey(each.topic_id, each.partition): each for each in request.replicas}.items():
+        partition = image.partition(key)
+        if partition is None or broker.node_id not in partition.replicas or partition.directory(broker.node_id) == replica.directory:
+            continue
+        changes.append(_assign(changer, broker, partition, replica))
+        if replica.directory == LOST_DIRECTORY_ID:
+            offline.append(f"{image.topics.by_id[key.topic_id].name}-{key.partition}")
     events = [observed("replicas-assigned", node=broker.node_id, count=len(changes))] if changes else []
     if offline:
         events.append(observed("replicas-offline", node=broker.node_id, count=len(offline), first=offline[0]))
     return Decision(reply=AssignReplicasReply(), records=[*records, *changes], observed=[*events, *observe_changes(image, changes)])
 
 
-class _Assignment:
-    """Computes the partition changes for one broker's directory assignments."""
+def _assign(
+    changer: PartitionChanger, broker: BrokerRegistration, partition: PartitionRegistration, replica: AssignedReplica
+) -> PartitionChangeRecord:
+    """Returns the record that assigns one replica to a directory."""
+    key = PartitionKey(replica.topic_id, replica.partition)
+    directories = tuple(replica.directory if each == broker.node_id else partition.directory(each) for each in partition.replicas)
+    assigned = attrs.evolve(partition, directories=directories)
+    change = changer.change(key, assigned, _target(broker, partition, replica))
+    if change is None:
+        change = PartitionChangeRecord(topic_id=key.topic_id, partition=key.partition)
+    replicas = partition.replicas if change.replicas is None else change.replicas
+    return attrs.evolve(change, directories=tuple(assigned.directory(each) for each in replicas))
 
-    def __init__(self, image: MetadataImage, broker: BrokerRegistration, settings: BrokerSettings) -> None:
-        self._image = image
-        self._broker = broker
-        self._settings = settings
-        self._policy = TopicPolicy(image, settings)
-        self._live = active_brokers(image)
 
-    def change(self, replica: AssignedReplica) -> PartitionChangeRecord | None:
-        """Returns the record for one replica, or None if the broker is not a replica of the partition or the directory is unchanged."""
-        key = PartitionKey(replica.topic_id, replica.partition)
-        partition = self._image.partition(key)
-        node_id = self._broker.node_id
-        if partition is None or node_id not in partition.replicas or partition.directory(node_id) == replica.directory:
-            return None
-        assigned = attrs.evolve(
-            partition,
-            directories=tuple(replica.directory if each == node_id else partition.directory(each) for each in partition.replicas),
-        )
-        name = self._image.topics.by_id[key.topic_id].name
-        change = change_partition(
-            key,
-            assigned,
-            self._target(partition, replica),
-            min_isr=self._policy.min_isr(name, len(partition.replicas)),
-            election=Election.UNCLEAN if self._policy.unclean_election(name) else Election.ONLINE,
-            may_lead=may_lead(self._image, assigned, self._live),
-            decisions=self._settings.decisions,
-            disabled_rules=self._settings.disabled_rules,
-        )
-        if change is None:
-            change = PartitionChangeRecord(topic_id=key.topic_id, partition=key.partition)
-        replicas = partition.replicas if change.replicas is None else change.replicas
-        return attrs.evolve(change, directories=tuple(assigned.directory(each) for each in replicas))
+def _target(broker: BrokerRegistration, partition: PartitionRegistration, replica: AssignedReplica) -> PartitionTarget:
+    """Returns the replica's effect on the ISR and ELR.
 
-    def _target(self, partition: PartitionRegistration, replica: AssignedReplica) -> PartitionTarget:
-        """Returns the replica's effect on the ISR and ELR.
-
-        A replica without a recorded directory does not count as recreated. It is either new, or was already removed when its broker
-        registered.
-        """
-        broker = self._broker
-        made_anew = replica.made_anew and partition.directory(broker.node_id) != NO_DIRECTORY_ID
-        isr = tuple(member for member in partition.isr if member != broker.node_id)
-        if replica.is_incomplete:
-            if not broker.fenced and replica.directory != LOST_DIRECTORY_ID and broker.has_online(replica.directory):
-                return PartitionTarget()  # The heartbeat that unfenced the broker has reported this log, and it may have caught up since.
-            return PartitionTarget(isr=isr, unclean_shutdown=(broker.node_id,), incomplete=broker.node_id)
-        if broker.has_online(replica.directory) and not made_anew:
-            return PartitionTarget()
-        return (
-            PartitionTarget(isr=isr, unclean_shutdown=(broker.node_id,), emptied=broker.node_id) if made_anew else PartitionTarget(isr=isr)
-        )
+    A replica without a recorded directory does not count as recreated. It is either new, or was already removed when its broker
+    registered.
+    """
+    isr = tuple(member for member in partition.isr if member != broker.node_id)
+    if replica.is_incomplete:
+        if not broker.fenced and replica.directory != LOST_DIRECTORY_ID and broker.has_online(replica.directory):
+            return PartitionTarget()  # The heartbeat that unfenced the broker has reported this log, and it may have caught up since.
+        return PartitionTarget(isr=isr, unclean_shutdown=(broker.node_id,), incomplete=broker.node_id)
+    if replica.made_anew and partition.directory(broker.node_id) != NO_DIRECTORY_ID:
+        return PartitionTarget(isr=isr, unclean_shutdown=(broker.node_id,), emptied=broker.node_id)
+    return PartitionTarget() if broker.has_online(replica.directory) else PartitionTarget(isr=isr)

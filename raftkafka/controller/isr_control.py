@@ -17,9 +17,8 @@ from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.decision import Decision
-from raftkafka.controller.election import Election, PartitionTarget, change_partition
-from raftkafka.controller.leader_changes import is_active
-from raftkafka.controller.policy import TopicPolicy
+from raftkafka.controller.election import PartitionTarget
+from raftkafka.controller.leader_changes import PartitionChanger
 from raftkafka.metadata.control_messages import AlterPartition, AlterPartitionItem, AlterPartitionReply, AlterPartitionResult, IsrMember
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import NO_LEADER_CHANGE, PartitionChangeRecord
@@ -33,7 +32,7 @@ def decide_alter_partition(image: MetadataImage, request: AlterPartition, settin
     partition, even if its sender is the leader again. A rejection does not change the partition epoch, and the leader then stops waiting
     for the rejected follower. `request_fence` keeps an earlier copy from adding that follower afterwards.
     """
-    policy = TopicPolicy(image, settings)
+    changer = PartitionChanger(image, settings)
     results: list[AlterPartitionResult] = []
     changes: list[PartitionChangeRecord] = []
     observations: list[ObservedEvent] = []
@@ -44,7 +43,7 @@ def decide_alter_partition(image: MetadataImage, request: AlterPartition, settin
             if key in seen:
                 raise ApiError(ErrorCode.INVALID_REQUEST, "the partition is in the request twice")
             seen.add(key)
-            result, change = _decide_one(image, request.node_id, item, policy, settings)
+            result, change = _decide_one(image, request.node_id, item, changer, settings)
         except ApiError as error:
             results.append(AlterPartitionResult(topic_id=item.topic_id, partition=item.partition, error=error.code))
             name = image.topics.by_id[item.topic_id].name if item.topic_id in image.topics.by_id else "?"
@@ -59,7 +58,7 @@ def decide_alter_partition(image: MetadataImage, request: AlterPartition, settin
 
 
 def _decide_one(
-    image: MetadataImage, sender: NodeId, item: AlterPartitionItem, policy: TopicPolicy, settings: BrokerSettings
+    image: MetadataImage, sender: NodeId, item: AlterPartitionItem, changer: PartitionChanger, settings: BrokerSettings
 ) -> tuple[AlterPartitionResult, PartitionChangeRecord | None]:
     topic = image.topics.by_id.get(item.topic_id)
     if topic is None:
@@ -71,16 +70,8 @@ def _decide_one(
     if not settings.unsafe_skips(Rule.REJECT_STALE_PROPOSALS):
         _reject_stale_proposal(partition, sender, item)
     _validate_isr(image, partition, sender, item, settings.disabled_rules)
-    change = change_partition(
-        PartitionKey(item.topic_id, item.partition),
-        partition,
-        PartitionTarget(isr=tuple(member.node_id for member in item.new_isr), leader_recovery_state=item.leader_recovery_state),
-        min_isr=policy.min_isr(topic.name, len(partition.replicas)),
-        election=Election.UNCLEAN if policy.unclean_election(topic.name) else Election.ONLINE,
-        may_lead=lambda replica: is_active(image, replica) and image.brokers[replica].has_online(partition.directory(replica)),
-        decisions=settings.decisions,
-        disabled_rules=settings.disabled_rules,
-    )
+    target = PartitionTarget(isr=tuple(member.node_id for member in item.new_isr), leader_recovery_state=item.leader_recovery_state)
+    change = changer.change(PartitionKey(item.topic_id, item.partition), partition, target)
     if change is None:
         return _result(item, partition), None
     changed = partition.changed_by(change)

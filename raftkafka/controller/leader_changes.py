@@ -40,6 +40,38 @@ def may_lead(image: MetadataImage, partition: PartitionRegistration, live: froze
     return lambda node_id: node_id in live and image.brokers[node_id].has_online(partition.directory(node_id))
 
 
+class PartitionChanger:
+    """Applies the rules of `election.py` to the partitions of one image. It elects only `live` brokers, by default the active ones."""
+
+    def __init__(self, image: MetadataImage, settings: BrokerSettings, *, live: frozenset[NodeId] | None = None) -> None:
+        self.policy = TopicPolicy(image, settings)
+        self._image = image
+        self._settings = settings
+        self._live = active_brokers(image) if live is None else live
+
+    def may_lead(self, partition: PartitionRegistration) -> Callable[[NodeId], bool]:
+        """Returns a predicate that accepts the brokers which can lead this partition."""
+        return may_lead(self._image, partition, self._live)
+
+    def change(
+        self, key: PartitionKey, partition: PartitionRegistration, target: PartitionTarget, election: Election | None = None
+    ) -> PartitionChangeRecord | None:
+        """Calls `change_partition` with the topic's configs. Without an `election`, those decide whether it may be unclean."""
+        topic = self._image.topics.by_id[key.topic_id].name
+        if election is None:
+            election = Election.UNCLEAN if self.policy.unclean_election(topic) else Election.ONLINE
+        return change_partition(
+            key,
+            partition,
+            target,
+            min_isr=self.policy.min_isr(topic, len(target.replicas or partition.replicas)),
+            election=election,
+            may_lead=self.may_lead(partition),
+            decisions=self._settings.decisions,
+            disabled_rules=self._settings.disabled_rules,
+        )
+
+
 def changes_without(
     image: MetadataImage, settings: BrokerSettings, node_id: NodeId, *, unclean: bool, is_copy: bool = False, down: Collection[NodeId] = ()
 ) -> list[PartitionChangeRecord]:
@@ -89,7 +121,7 @@ def changes_in_directories(
     def target(partition: PartitionRegistration) -> PartitionTarget:
         return PartitionTarget(isr=tuple(replica for replica in partition.isr if replica != node_id))
 
-    return _changes(image, settings, concerns, target, live=active_brokers(image))
+    return _changes(image, settings, concerns, target)
 
 
 def changes_of_policy(image: MetadataImage, settings: BrokerSettings, topics: Iterable[TopicImage]) -> list[PartitionChangeRecord]:
@@ -102,7 +134,7 @@ def changes_of_policy(image: MetadataImage, settings: BrokerSettings, topics: It
     def concerns(partition: PartitionRegistration) -> bool:
         return partition.leader == NO_NODE or bool(partition.elr)
 
-    return _changes(image, settings, concerns, _no_target, live=active_brokers(image), topics=topics)
+    return _changes(image, settings, concerns, _no_target, topics=topics)
 
 
 def _no_target(partition: PartitionRegistration) -> PartitionTarget:
@@ -115,26 +147,14 @@ def _changes(
     concerns: Callable[[PartitionRegistration], bool],
     target: Callable[[PartitionRegistration], PartitionTarget],
     *,
-    live: frozenset[NodeId],
+    live: frozenset[NodeId] | None = None,
     topics: Iterable[TopicImage] | None = None,
 ) -> list[PartitionChangeRecord]:
-    policy = TopicPolicy(image, settings)
+    changer = PartitionChanger(image, settings, live=live)
     changes = []
     for topic in image.topics.by_id.values() if topics is None else topics:
         for index, partition in topic.partitions.items():
-            if not concerns(partition):
-                continue
-            change = change_partition(
-                PartitionKey(topic.topic_id, index),
-                partition,
-                target(partition),
-                min_isr=policy.min_isr(topic.name, len(partition.replicas)),
-                election=Election.UNCLEAN if policy.unclean_election(topic.name) else Election.ONLINE,
-                may_lead=may_lead(image, partition, live),
-                decisions=settings.decisions,
-                disabled_rules=settings.disabled_rules,
-            )
-            if change is not None:
+            if concerns(partition) and (change := changer.change(PartitionKey(topic.topic_id, index), partition, target(partition))):
                 changes.append(change)
     return changes
 

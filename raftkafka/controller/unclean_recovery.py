@@ -23,8 +23,8 @@ from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.decision import Decision
-from raftkafka.controller.election import Election, PartitionTarget, change_partition
-from raftkafka.controller.leader_changes import active_brokers, may_lead, observe_changes
+from raftkafka.controller.election import Election, PartitionTarget
+from raftkafka.controller.leader_changes import PartitionChanger, observe_changes
 from raftkafka.controller.log_comparison import best_logs, lost_offsets
 from raftkafka.controller.policy import TopicPolicy
 from raftkafka.controller.producer_ids import skip_producer_ids
@@ -72,8 +72,7 @@ def _candidates(image: MetadataImage, partition: PartitionRegistration) -> list[
 
 def decide_log_reports(image: MetadataImage, request: BrokerHeartbeat, reports: LogReports, settings: BrokerSettings) -> Decision:
     """Starts an unclean recovery where the sender's log is incomplete, and elects a leader where all candidates have reported."""
-    policy = TopicPolicy(image, settings)
-    live = active_brokers(image)
+    changer = PartitionChanger(image, settings)
     changes: list[PartitionChangeRecord] = []
     events: list[ObservedEvent] = []
     for key, report in {PartitionKey(each.topic_id, each.partition): each for each in request.logs}.items():
@@ -81,10 +80,9 @@ def decide_log_reports(image: MetadataImage, request: BrokerHeartbeat, reports: 
         if partition is None or partition.leader != NO_NODE:
             continue
         topic = image.topics.by_id[key.topic_id].name
-        can_lead = may_lead(image, partition, live)
         if partition.awaits_log_comparison:
             candidates = reports.current(image, key, partition)
-            winner = next(filter(can_lead, best_logs(candidates)), None)
+            winner = next(filter(changer.may_lead(partition), best_logs(candidates)), None)
             if winner is None or len(candidates) < len(_candidates(image, partition)):
                 continue
             if lost_offsets(candidates, winner):
@@ -96,17 +94,7 @@ def decide_log_reports(image: MetadataImage, request: BrokerHeartbeat, reports: 
             target = PartitionTarget(incomplete=request.node_id)
         else:
             continue
-        change = change_partition(
-            key,
-            partition,
-            target,
-            min_isr=policy.min_isr(topic, len(partition.replicas)),
-            election=Election.ONLINE,
-            may_lead=can_lead,
-            decisions=settings.decisions,
-            disabled_rules=settings.disabled_rules,
-        )
-        if change is not None:
+        if change := changer.change(key, partition, target, Election.ONLINE):
             changes.append(change)
     return Decision(records=changes, observed=[*events, *observe_changes(image, changes)])
 

@@ -16,9 +16,8 @@ from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import Rule
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.decision import Decision
-from raftkafka.controller.election import Election, PartitionTarget, change_partition
-from raftkafka.controller.leader_changes import active_brokers, may_lead
-from raftkafka.controller.policy import TopicPolicy
+from raftkafka.controller.election import Election, PartitionTarget
+from raftkafka.controller.leader_changes import PartitionChanger
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import PartitionChangeRecord
 
@@ -34,8 +33,7 @@ class WantedLeader:
 
 def decide_leader_moves(image: MetadataImage, wanted: Sequence[WantedLeader], settings: BrokerSettings) -> Decision:
     """Returns a decision with the moves that are possible, and an event with the reason for each."""
-    live = active_brokers(image)
-    policy = TopicPolicy(image, settings)
+    changer = PartitionChanger(image, settings)
     unsafe_ignore_isr = settings.unsafe_skips(Rule.MOVE_INSIDE_ISR)
     changes: list[PartitionChangeRecord] = []
     events: list[ObservedEvent] = []
@@ -43,16 +41,7 @@ def decide_leader_moves(image: MetadataImage, wanted: Sequence[WantedLeader], se
         topic = image.topics.by_id[each.key.topic_id]
         partition = topic.partitions[each.key.partition]
         isr = (each.target, *partition.isr) if unsafe_ignore_isr and each.target not in partition.isr else None
-        change = change_partition(
-            each.key,
-            partition,
-            PartitionTarget(wanted_leader=each.target, isr=isr),
-            min_isr=policy.min_isr(topic.name, len(partition.replicas)),
-            election=Election.PREFERRED,
-            may_lead=may_lead(image, partition, live),
-            decisions=settings.decisions,
-            disabled_rules=settings.disabled_rules,
-        )
+        change = changer.change(each.key, partition, PartitionTarget(wanted_leader=each.target, isr=isr), Election.PREFERRED)
         if change is None or change.leader != each.target:
             continue
         changes.append(change)

@@ -17,10 +17,9 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.decision import Decision
-from raftkafka.controller.election import Election, PartitionTarget, change_partition
-from raftkafka.controller.leader_changes import active_brokers, may_lead, observe_changes
+from raftkafka.controller.election import Election, PartitionTarget
+from raftkafka.controller.leader_changes import PartitionChanger, observe_changes
 from raftkafka.controller.log_comparison import best_logs
-from raftkafka.controller.policy import TopicPolicy
 from raftkafka.controller.unclean_recovery import LogReports
 from raftkafka.metadata.damage_marks import Mark, mark_record
 from raftkafka.metadata.image import MetadataImage
@@ -70,10 +69,8 @@ class _Elections:
     def __init__(self, image: MetadataImage, logs: LogReports, settings: BrokerSettings, election: Election) -> None:
         self._image = image
         self._logs = logs
-        self._settings = settings
         self._election = election
-        self._policy = TopicPolicy(image, settings)
-        self._live = active_brokers(image)
+        self._changer = PartitionChanger(image, settings)
         self.changes: dict[PartitionKey, PartitionChangeRecord] = {}
         self.consents: list[ConfigRecord] = []
 
@@ -99,19 +96,11 @@ class _Elections:
             return
         if key in self.changes or self._is_satisfied(partition):
             raise ApiError(ErrorCode.ELECTION_NOT_NEEDED, "Leader election not needed for topic partition.")
-        can_lead = may_lead(self._image, partition, self._live)
+        can_lead = self._changer.may_lead(partition)
         reports = self._logs.current(self._image, key, partition) if self._election is Election.UNCLEAN else {}
         live_reports = {node_id: report for node_id, report in reports.items() if can_lead(node_id)}
-        change = change_partition(
-            key,
-            partition,
-            PartitionTarget(best_log=next(iter(best_logs(live_reports)), None) if partition.awaits_log_comparison else None),
-            min_isr=self._policy.min_isr(topic_name, len(partition.replicas)),
-            election=self._election,
-            may_lead=can_lead,
-            decisions=self._settings.decisions,
-            disabled_rules=self._settings.disabled_rules,
-        )
+        best_log = next(iter(best_logs(live_reports)), None) if partition.awaits_log_comparison else None
+        change = self._changer.change(key, partition, PartitionTarget(best_log=best_log), self._election)
         if change is None:
             raise self._unavailable()
         self.changes[key] = change
@@ -122,7 +111,7 @@ class _Elections:
             return ()
         if partition.leader not in partition.damaged:
             return [node_id for node_id in partition.damaged if self._logs.awaits_consent(node_id, key)]
-        live_replicas = filter(may_lead(self._image, partition, self._live), partition.replicas)
+        live_replicas = filter(self._changer.may_lead(partition), partition.replicas)
         return partition.damaged if all(node_id in partition.damaged for node_id in live_replicas) else ()
 
     def _is_satisfied(self, partition: PartitionRegistration) -> bool:

@@ -31,9 +31,8 @@ from raftkafka.base.ids import NodeId, PartitionKey
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.decision import Decision
-from raftkafka.controller.election import Election, PartitionTarget, change_partition
-from raftkafka.controller.leader_changes import active_brokers, may_lead, observe_changes
-from raftkafka.controller.policy import TopicPolicy
+from raftkafka.controller.election import PartitionTarget
+from raftkafka.controller.leader_changes import PartitionChanger, observe_changes
 from raftkafka.controller.topics.creation import validate_replicas
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import NodeIds, PartitionChangeRecord
@@ -79,10 +78,8 @@ class _Alteration:
 
     def __init__(self, image: MetadataImage, settings: BrokerSettings, *, may_change_count: bool) -> None:
         self._image = image
-        self._settings = settings
         self._may_change_count = may_change_count
-        self._policy = TopicPolicy(image, settings)
-        self._live = active_brokers(image)
+        self._changer = PartitionChanger(image, settings)
         self._seen: set[PartitionKey] = set()
         self.changes: dict[PartitionKey, PartitionChangeRecord] = {}
         self.observed: list[ObservedEvent] = []
@@ -131,7 +128,7 @@ class _Alteration:
             raise ApiError(ErrorCode.NO_REASSIGNMENT_IN_PROGRESS)
         original = original_replicas(partition)
         isr = tuple(replica for replica in partition.isr if replica in original)
-        if not isr and not self._policy.unclean_election(topic.name):
+        if not isr and not self._changer.policy.unclean_election(topic.name):
             name = f"{topic.name}:{key.partition}"
             reason = f"Unable to revert partition assignment for {name} because it would require an unclean leader election."
             raise ApiError(ErrorCode.INVALID_REPLICA_ASSIGNMENT, reason)
@@ -144,20 +141,10 @@ class _Alteration:
         """Returns whether removing the added replicas would leave fewer complete replicas than acks=all guarantees."""
         complete = (*partition.isr, *partition.elr)
         remaining = [replica for replica in complete if replica in original]
-        return len(remaining) < min(len(complete), self._policy.min_isr(topic.name, len(original)))
+        return len(remaining) < min(len(complete), self._changer.policy.min_isr(topic.name, len(original)))
 
     def _change(self, topic: TopicImage, key: PartitionKey, partition: PartitionRegistration, target: PartitionTarget) -> None:
-        assert target.replicas is not None
-        change = change_partition(
-            key,
-            partition,
-            target,
-            min_isr=self._policy.min_isr(topic.name, len(target.replicas)),
-            election=Election.UNCLEAN if self._policy.unclean_election(topic.name) else Election.ONLINE,
-            may_lead=may_lead(self._image, partition, self._live),
-            decisions=self._settings.decisions,
-            disabled_rules=self._settings.disabled_rules,
-        )
+        change = self._changer.change(key, partition, target)
         if change is None:
             return
         self.changes[key] = change

@@ -16,6 +16,7 @@ docs/internals/invariants.md D9.
 
 from __future__ import annotations
 
+import contextlib
 import random
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from functools import partial
@@ -45,7 +46,7 @@ from raftkafka.storage.directories.placement import LogPlacement
 from raftkafka.storage.directories.relocation import LogRelocation, Ports
 from raftkafka.storage.lifecycle.checkpointing import LogCheckpoints
 from raftkafka.storage.lifecycle.closing import STOPPING as STOPPING
-from raftkafka.storage.lifecycle.closing import closing_logs
+from raftkafka.storage.lifecycle.closing import DirectoryShutdown
 from raftkafka.storage.lifecycle.flushes import Flush, LogFlushes
 from raftkafka.storage.lifecycle.loading import (
     MOVES_PER_FAILURE,
@@ -55,13 +56,14 @@ from raftkafka.storage.lifecycle.loading import (
     LoadingProgress,
     finding_logs,
     finding_replaced,
-    opening_found,
     write_generation,
 )
 from raftkafka.storage.lifecycle.removal import LogRemoval
 from raftkafka.storage.lifecycle.retention import LogRetention
 from raftkafka.storage.lifecycle.verification import LogVerification
 from raftkafka.storage.partition_log import PartitionLog
+from raftkafka.storage.recovery.consistency import Expectation
+from raftkafka.storage.recovery.log_recovery import opening_log
 from raftkafka.storage.recovery.running_marker import RunningMarker
 from raftkafka.storage.removal import Reason
 
@@ -111,8 +113,8 @@ class LogManager:
         self.placement = LogPlacement(log_dirs)
         self._logs: dict[PartitionKey, PartitionLog] = {}
         self._outputs: list[Persist | ObservedEvent] = []
-        self._flushes = LogFlushes(self._outputs_append)
-        self._removal = LogRemoval(disk, self._rng, self._observe)
+        self._flushes = LogFlushes(self._emit)
+        self._removal = LogRemoval(disk, self._rng, self._emit)
         self.moves = LogRelocation(
             disk=disk,
             rng=self._rng,
@@ -126,7 +128,7 @@ class LogManager:
                 replace_checkpoints=self._replace_checkpoints,
                 replaced=self._log_replaced,
                 directory_failed=self._directory_failed,
-                observe=self._observe,
+                observe=self._emit,
             ),
             disabled_rules=self._settings.disabled_rules,
         )
@@ -134,7 +136,7 @@ class LogManager:
         # The verification would find the records that a clean shutdown without an fsync has lost, and so hide that rule's hazard.
         unsafe_trust_logs = not settings.disabled_rules.isdisjoint((Rule.VERIFY_LOGS, Rule.SYNC_BEFORE_MARKER))
         self.verification = LogVerification(
-            self._logs, disk=disk, placement=self.placement, observe=self._observe, is_enabled=not unsafe_trust_logs
+            self._logs, disk=disk, placement=self.placement, observe=self._emit, is_enabled=not unsafe_trust_logs
         )
         self.damaged: dict[PartitionKey, PartitionLog] = {}
         """The logs that have a hole whose loss no operator has accepted."""
@@ -153,7 +155,7 @@ class LogManager:
             self._removal,
             interval_ms=settings.log_retention_check_interval_ms,
             high_watermark=lambda key: self.high_watermark_of(key),  # noqa: PLW0108 (its owner sets another later)
-            observe=self._observe,
+            observe=self._emit,
             report_offline=self._report_offline,
         )
         """Deletes the segments that exceed the retention time or size."""
@@ -175,7 +177,7 @@ class LogManager:
             limit=self._cleanable_end,
             hosts=lambda log: self._logs.get(log.key) is log,
             persist=lambda paths: self._flushes.begin(Flush(), syncs=paths),
-            observe=self._observe,
+            observe=self._emit,
         )
 
     @property
@@ -214,26 +216,27 @@ class LogManager:
 
     def loading(self) -> Generator[int, None, None]:
         """Opens all logs in steps, and recovers those that need it. Ends early if the node is shutting down."""
-        progress = LoadingProgress(self._observe)
+        progress = LoadingProgress(self._emit)
         found = {directory.path: Found() for directory in self.placement.directories}
         for directory in list(self.placement.online()):
-            yield from self._in_directory(directory, self._scan_directory(directory, found[directory.path]))
+            with self._using(directory):
+                yield from directory.loading_checkpoints(self._disk, self._emit)
+                self.verification.read(directory)
+                yield from finding_logs(self._disk, directory, found[directory.path], self._emit, with_generations=self.placement.several)
         replaced = yield from finding_replaced((log for each in found.values() for log in each.logs), self.verification.was_open)
         replaced_paths = {log.path for log in replaced}
         for directory in list(self.placement.online()):
-            logs = (
-                [log for log in found[directory.path].logs if log.path not in replaced_paths]
-                if replaced_paths
-                else found[directory.path].logs
-            )
+            logs = [log for log in found[directory.path].logs if log.path not in replaced_paths]
             progress.log_count += len(logs)
-            yield from self._in_directory(directory, self._open_logs(directory, logs, progress))
+            with self._using(directory):
+                yield from self._open_logs(directory, logs, progress)
         if self._stopping:
             return
         self.moves.remove_superseded(replaced)
         self._in_each(lambda directory: self._note_without_topic_id(directory, found[directory.path].without_topic_id))
         for directory in list(self.placement.online()):
-            yield from self._in_directory(directory, self.moves.restarting_moves(found[directory.path].copies))
+            with self._using(directory):
+                yield from self.moves.restarting_moves(found[directory.path].copies)
         self.verification.begin_recording()
         self._running.renew_stamps()
         if self.verification.incomplete or any(log.offline_reason is not None for log in self._logs.values()):
@@ -326,9 +329,9 @@ class LogManager:
         found = FoundLog(directory=directory, name=name, place=place, topic_id=key.topic_id)
         try:
             self._disk.replace_file(f"{found.path}/{PARTITION_METADATA_FILE}", encode_partition_metadata(key.topic_id))
-            yield from self._open_logs(directory, [found], LoadingProgress(self._observe))
+            yield from self._open_logs(directory, [found], LoadingProgress(self._emit))
         except DiskError as error:
-            self._observe(observed("log-ignored", directory=found.path, reason=str(error)))
+            self._emit(observed("log-ignored", directory=found.path, reason=str(error)))
         self.lost = self.lost or key in self.verification.incomplete
 
     def examining(self, log: PartitionLog) -> Generator[int, None, None]:
@@ -353,7 +356,7 @@ class LogManager:
             try:
                 self._removal.set_aside(directory, log.directory.rpartition("/")[2], f"{log.topic}-{log.partition}", why=why)
             except DiskError as error:
-                self._observe(observed("log-not-marked-stray", directory=log.directory, reason=str(error)))
+                self._emit(observed("log-not-marked-stray", directory=log.directory, reason=str(error)))
             else:
                 self._checkpoints.due_by(now_ms)
             self.verification.forget(directory, log)
@@ -493,15 +496,16 @@ class LogManager:
                 if directory.clean and not directory.is_marker_revoked:
                     self._flushes.begin(Flush(directory=directory), writes=[_marker(directory, broker_epoch)])
             else:
-                yield from closing_logs(
-                    directory,
-                    self._logs_in(directory),
-                    self._flushes,
+                shutdown = DirectoryShutdown(
+                    directory=directory,
+                    logs=self._logs_in(directory),
+                    flushes=self._flushes,
                     unsafe_skip_sync=Rule.SYNC_BEFORE_MARKER in self._settings.disabled_rules,
                     report_offline=self._report_offline,
-                    observe=self._observe,
+                    observe=self._emit,
                     finish=partial(self._finish_shutdown, directory, broker_epoch),
                 )
+                yield from shutdown.closing()
         self._closed = True
 
     def _logs_in(self, directory: LogDirectory) -> list[PartitionLog]:
@@ -515,29 +519,21 @@ class LogManager:
 
     # Loading.
 
-    def _in_each(self, do: Callable[[LogDirectory], object]) -> None:
-        """Runs `do` on each online directory. An error takes that directory offline, or propagates if it is the only directory."""
-        for directory in list(self.placement.online()):
-            try:
-                do(directory)
-            except (DiskError, CorruptRecord) as error:
-                if not self.placement.several:
-                    raise
-                self._directory_failed(directory, str(error))
-
-    def _in_directory(self, directory: LogDirectory, work: Iterator[int]) -> Generator[int, None, None]:
-        """Runs a task on one directory in steps, with the error handling of `_in_each`."""
+    @contextlib.contextmanager
+    def _using(self, directory: LogDirectory) -> Iterator[None]:
+        """Takes a directory offline if the block fails. The error propagates if it is the only directory."""
         try:
-            yield from work
+            yield
         except (DiskError, CorruptRecord) as error:
             if not self.placement.several:
                 raise
             self._directory_failed(directory, str(error))
 
-    def _scan_directory(self, directory: LogDirectory, found: Found) -> Generator[int, None, None]:
-        yield from directory.loading_checkpoints(self._disk, self._observe)
-        self.verification.read(directory)
-        yield from finding_logs(self._disk, directory, found, self._observe, with_generations=self.placement.several)
+    def _in_each(self, do: Callable[[LogDirectory], object]) -> None:
+        """Runs `do` on each online directory."""
+        for directory in list(self.placement.online()):
+            with self._using(directory):
+                do(directory)
 
     def _note_without_topic_id(self, directory: LogDirectory, places: Mapping[TopicPartition, str]) -> None:
         for place, name in places.items():
@@ -553,18 +549,8 @@ class LogManager:
             key = PartitionKey(each.topic_id, each.place.partition)
             self.verification.correct_log_start_offset(directory, key, each.place)
             expected = self.verification.expectation(directory, key, each.place)
-            opening = opening_found(
-                self._disk,
-                each,
-                config=self._default_config,
-                observe=self._observe,
-                disabled_rules=self._settings.disabled_rules,
-                nothing_lost=self.previous_broker_epoch != CLEAN_EPOCH_UNKNOWN,
-                expected=expected,
-                before_loss=self._note_data_loss,
-            )
             try:
-                log = yield from progress.watch(each, opening)
+                log = yield from progress.watch(each, self._opening(each, expected))
             except (DiskError, CorruptRecord):
                 raise
             except Exception as error:
@@ -574,6 +560,31 @@ class LogManager:
             self._add(directory, log)
             if log.offline_reason is not None and not self._unsafe_hide_offline_logs:
                 self.placement.lost(key)
+
+    def _opening(self, found: FoundLog, expected: Expectation | None) -> Generator[int, None, PartitionLog]:
+        """Opens a log with the offsets from its directory's checkpoints. Recovers it unless the directory had a clean shutdown."""
+        directory, place = found.directory, found.place
+        log = yield from opening_log(
+            self._disk,
+            found.path,
+            topic=place.topic,
+            partition=place.partition,
+            topic_id=found.topic_id,
+            config=self._default_config,
+            log_start_offset=directory.log_start_offsets.get(place, 0),
+            recovery_point=directory.recovery_points.get(place, 0),
+            clean=directory.clean,
+            observe=self._emit,
+            disabled_rules=self._settings.disabled_rules,
+            nothing_lost=self.previous_broker_epoch != CLEAN_EPOCH_UNKNOWN,
+            expected=expected,
+            before_loss=self._note_data_loss,
+            before_scan=lambda: directory.revoke_clean_marker(self._disk),
+        )
+        clean_end_offset = directory.clean_end_offsets.get(place, 0)
+        if clean_end_offset <= log.log_end_offset and not log.damage.is_unconfirmed:  # Restored segments may not be compacted.
+            log.clean_end_offset = clean_end_offset
+        return log
 
     def _offline(self, found: FoundLog, error: Exception) -> PartitionLog:
         """Returns an offline placeholder for a log that failed to open. Its files stay untouched."""
@@ -586,7 +597,7 @@ class LogManager:
             config=self._default_config,
         )
         log.offline_reason = str(error)
-        self._observe(_offline_event(log, f"{type(error).__name__}: {error}"))
+        self._emit(_offline_event(log, f"{type(error).__name__}: {error}"))
         return log
 
     def _withdraw_markers(self) -> None:
@@ -674,16 +685,13 @@ class LogManager:
             self.previous_broker_epoch = CLEAN_EPOCH_UNKNOWN
         self._running.withdraw()
 
-    def _observe(self, event: ObservedEvent) -> None:
-        self._outputs.append(event)
-
-    def _outputs_append(self, persist: Persist) -> None:
-        self._outputs.append(persist)
+    def _emit(self, output: Persist | ObservedEvent) -> None:
+        self._outputs.append(output)
 
     def _report_offline(self, log: PartitionLog, reason: str) -> None:
         """Logs a disk error that took a log offline. `_log_corrupted` logs all other failures."""
         if log.offline_reason is not None and not log.is_corrupt:
-            self._observe(_offline_event(log, reason))
+            self._emit(_offline_event(log, reason))
 
     def _damage_changed(self, key: PartitionKey, reason: str | None) -> None:
         """Reports the damage of a log, or its end, to the operator, to the node and to the next process."""
@@ -692,20 +700,20 @@ class LogManager:
             return
         self.verification.record(log)
         if reason is not None:
-            self._observe(observed("log-damaged", topic=log.topic, partition=log.partition, reason=reason))
+            self._emit(observed("log-damaged", topic=log.topic, partition=log.partition, reason=reason))
         if key in self.damaged or log.damage.is_damaged or log.damage.needs_examination:
             self.damage_changes[key] = None
         if log.damage.is_damaged:
             self.damaged[key] = log
         elif self.damaged.pop(key, None) is not None:
-            self._observe(observed("log-repaired", topic=log.topic, partition=log.partition))
+            self._emit(observed("log-repaired", topic=log.topic, partition=log.partition))
             self._want_flush(log)  # The cleaner may have waited for this.
 
     def _log_corrupted(self, log: PartitionLog) -> None:
         """Reports a corrupt log to the operator, to the controller and to the next process."""
         if self._unsafe_hide_offline_logs or log is not self._logs.get(log.key):
             return
-        self._observe(_offline_event(log, log.offline_reason or ""))
+        self._emit(_offline_event(log, log.offline_reason or ""))
         self.placement.lost(log.key)
         self.verification.record(log)
 
@@ -723,7 +731,7 @@ class LogManager:
 
     def _checkpoints_failed(self, directory: LogDirectory, error: DiskError) -> None:
         """Reports a failed checkpoint write. The directory goes offline if the node has other directories."""
-        self._outputs.append(observed("checkpoint-not-written", path=error.path, reason=str(error)))
+        self._emit(observed("checkpoint-not-written", path=error.path, reason=str(error)))
         if self.placement.several and not self._stopping:
             self._directory_failed(directory, str(error))
 
@@ -733,7 +741,7 @@ class LogManager:
             return
         self._note_data_loss()
         keys = self.placement.failed(directory, reason)
-        self._outputs.append(observed("log-directory-failed", path=directory.path, reason=reason, logs=len(keys)))
+        self._emit(observed("log-directory-failed", path=directory.path, reason=reason, logs=len(keys)))
         for key in keys:
             log = self._logs[key]
             log.offline_reason = log.offline_reason or f"its log directory has failed: {reason}"

@@ -181,10 +181,6 @@ class PartitionLog:
         self._has_changed = False
         self._flush = FlushState(self.log_end_offset)
 
-    def mark_changed(self) -> None:
-        """Makes the next graceful shutdown fsync the log and its directory."""
-        self._has_changed = True
-
     def set_durable_before(self, offset: int) -> None:
         """Resets the recovery point to `offset`. Later records may exist only under file names that a power failure could revert."""
         self._has_changed = True

@@ -11,6 +11,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator, Sequence
 
+import attrs
+
 from raftkafka.base.errors import ApiError
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.storage.directories.log_directory import LogDirectory
@@ -24,84 +26,58 @@ CLOSE_US = 300
 CHECKS_PER_US = 2
 
 
-def closing_logs(
-    directory: LogDirectory,
-    logs: Sequence[PartitionLog],
-    flushes: LogFlushes,
-    *,
-    unsafe_skip_sync: bool,
-    report_offline: Callable[[PartitionLog, str], None],
-    observe: Callable[[ObservedEvent], None],
-    finish: Callable[[], None],
-) -> Generator[int, None, None]:
-    """Closes the logs in steps."""
-    stop = _Shutdown(directory, logs, flushes, unsafe_skip_sync=unsafe_skip_sync, observe=observe, finish=finish)
-    checked = 0
-    for index, log in enumerate(logs):
-        if log.offline_reason is not None:
-            continue
-        if log.needs_close:
-            try:
-                log.close()
-                plan = log.plan_flush(log.log_end_offset)
-            except ApiError as error:
-                report_offline(log, error.message)
+@attrs.define(eq=False, kw_only=True)
+class DirectoryShutdown:
+    """Closes the logs of one directory, and tracks those that are not yet durable."""
+
+    directory: LogDirectory
+    logs: Sequence[PartitionLog]
+    flushes: LogFlushes
+    unsafe_skip_sync: bool
+    report_offline: Callable[[PartitionLog, str], None]
+    observe: Callable[[ObservedEvent], None]
+    finish: Callable[[], None]
+    _unflushed: list[tuple[PartitionLog, int]] = attrs.field(init=False, factory=list)
+    _syncs: list[str] = attrs.field(init=False, factory=list)
+    _in_flight: int = attrs.field(init=False, default=0)
+    _all_closed: bool = attrs.field(init=False, default=False)
+
+    def closing(self) -> Generator[int, None, None]:
+        """Closes the logs in steps."""
+        checked = 0
+        for index, log in enumerate(self.logs):
+            if log.offline_reason is not None:
                 continue
-            stop.add(log, plan.end_offset, plan.syncs, left=len(logs) - index - 1)
-            yield CLOSE_US
-        log.offline_reason = STOPPING
-        checked += 1
-        if checked % 100 == 0:
-            yield 100 // CHECKS_PER_US
-    stop.all_closed()
-
-
-class _Shutdown:
-    """Tracks the logs that are closed but not yet durable."""
-
-    def __init__(
-        self,
-        directory: LogDirectory,
-        logs: Sequence[PartitionLog],
-        flushes: LogFlushes,
-        *,
-        unsafe_skip_sync: bool,
-        observe: Callable[[ObservedEvent], None],
-        finish: Callable[[], None],
-    ) -> None:
-        self._directory = directory
-        self._all = logs
-        self._flushes = flushes
-        self._unsafe_skip_sync = unsafe_skip_sync
-        self._observe = observe
-        self._finish = finish
-        self._logs: list[tuple[PartitionLog, int]] = []
-        self._syncs: list[str] = []
-        self._in_flight = 0
-        self._all_closed = False
-
-    def add(self, log: PartitionLog, end_offset: int, syncs: Sequence[str], *, left: int) -> None:
-        """Adds a closed log. `left` is the number of logs that are still open."""
-        self._logs.append((log, end_offset))
-        self._syncs += syncs
-        if len(self._logs) == LOGS_PER_FLUSH:
-            self._flush(left)
-
-    def all_closed(self) -> None:
-        """Starts the last flush, even if it is empty. When it completes, any flush from before the shutdown has completed too."""
+            if log.needs_close:
+                try:
+                    log.close()
+                    plan = log.plan_flush(log.log_end_offset)
+                except ApiError as error:
+                    self.report_offline(log, error.message)
+                    continue
+                self._unflushed.append((log, plan.end_offset))
+                self._syncs += plan.syncs
+                if len(self._unflushed) == LOGS_PER_FLUSH:
+                    self._flush(left=len(self.logs) - index - 1)
+                yield CLOSE_US
+            log.offline_reason = STOPPING
+            checked += 1
+            if checked % 100 == 0:
+                yield 100 // CHECKS_PER_US
         self._all_closed = True
-        self._flush(0)
+        self._flush(left=0)  # It may be empty. When it completes, any flush from before the shutdown has completed too.
 
-    def _flush(self, left: int) -> None:
-        logs, self._logs = self._logs, []
+    def _flush(self, *, left: int) -> None:
+        """Flushes the closed logs. `left` is the number of logs that are still open."""
+        logs, self._unflushed = self._unflushed, []
         syncs, self._syncs = self._syncs, []
         self._in_flight += 1
-        flush = Flush(directory=self._directory, logs=logs, done=lambda: self._flushed(left))
-        self._flushes.begin(flush, syncs=() if self._unsafe_skip_sync else syncs)
+        flush = Flush(directory=self.directory, logs=logs, done=lambda: self._flushed(left))
+        self.flushes.begin(flush, syncs=() if self.unsafe_skip_sync else syncs)
 
     def _flushed(self, left: int) -> None:
         self._in_flight -= 1
         if left:
-            self._observe(observed("closing-logs", directory=self._directory.path, left=left))
-        if self._all_closed and not self._in_flight and all(log.offline_reason == STOPPING for log in self._all):
-            self._finish()
+            self.observe(observed("closing-logs", directory=self.directory.path, left=left))
+        if self._all_closed and not self._in_flight and all(log.offline_reason == STOPPING for log in self.logs):
+            self.finish()

@@ -22,15 +22,11 @@ from raftkafka.base.disk import Disk, write_new_file
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.base.ids import PartitionKey, TopicId, TopicPartition
 from raftkafka.base.observed import ObservedEvent, observed
-from raftkafka.base.rules import Rules
-from raftkafka.config.topic import LogConfig
 from raftkafka.storage.checkpoints import GENERATION_FILE, PARTITION_METADATA_FILE, decode_partition_metadata
 from raftkafka.storage.directories.log_directory import LogDirectory
 from raftkafka.storage.directories.names import partition_of
 from raftkafka.storage.lifecycle.removal import DELETE_SUFFIX
 from raftkafka.storage.partition_log import PartitionLog
-from raftkafka.storage.recovery.consistency import Expectation
-from raftkafka.storage.recovery.log_recovery import opening_log
 from raftkafka.storage.segment import LOG_SUFFIX
 
 FUTURE_SUFFIX = "-future"
@@ -125,42 +121,6 @@ def _has_records(disk: Disk, path: str) -> bool:
                 if file.size_bytes:
                     return True
     return False
-
-
-def opening_found(
-    disk: Disk,
-    found: FoundLog,
-    *,
-    config: LogConfig,
-    observe: Callable[[ObservedEvent], None],
-    disabled_rules: Rules,
-    nothing_lost: bool,
-    expected: Expectation | None,
-    before_loss: Callable[[], None],
-) -> Generator[int, None, PartitionLog]:
-    """Opens a log with the offsets from its directory's checkpoints. Recovers it unless the directory had a clean shutdown."""
-    directory, place = found.directory, found.place
-    log = yield from opening_log(
-        disk,
-        found.path,
-        topic=place.topic,
-        partition=place.partition,
-        topic_id=found.topic_id,
-        config=config,
-        log_start_offset=directory.log_start_offsets.get(place, 0),
-        recovery_point=directory.recovery_points.get(place, 0),
-        clean=directory.clean,
-        observe=observe,
-        disabled_rules=disabled_rules,
-        nothing_lost=nothing_lost,
-        expected=expected,
-        before_loss=before_loss,
-        before_scan=lambda: directory.revoke_clean_marker(disk),
-    )
-    clean_end_offset = directory.clean_end_offsets.get(place, 0)
-    if clean_end_offset <= log.log_end_offset and not log.damage.is_unconfirmed:  # Restored segments may not be compacted.
-        log.clean_end_offset = clean_end_offset
-    return log
 
 
 def finding_replaced(

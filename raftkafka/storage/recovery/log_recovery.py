@@ -234,10 +234,8 @@ class _Opening:
         if self.is_checked:
             # The leader epochs of a recovery checkpoint need no check, because it has a checksum.
             yield from requiring_consistency(log, self.expected, with_epochs=scanned is None or scanned.checkpoint is None)
-        if clean:
+        if clean and not self._has_removed_segments:  # A graceful shutdown must fsync a removal, or the files could seem to be restored.
             log.mark_clean()
-            if self._has_removed_segments:  # A graceful shutdown must make that durable. Otherwise the files could seem to be restored.
-                log.mark_changed()
         return log
 
     def opening_damaged(self, *, clean: bool) -> Generator[int, None, PartitionLog]:

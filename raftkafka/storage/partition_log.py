@@ -460,7 +460,7 @@ class PartitionLog:
         end_offset = min(end_offset, hole.end_offset)
         aborts = self.aborted_transactions(hole.start_offset, hole.end_offset)
         markers = markers_of(hole, self.damage.open_before.get(hole.start_offset, set()), aborts, self.producers)
-        data = covering_batches(markers, self.epochs, start_offset=start_offset, end_offset=end_offset)
+        data = covering_batches(markers, self.epochs, self.producers, start_offset=start_offset, end_offset=end_offset)
         return LogRead((data,), len(data), end_offset)
 
     def read_unchecked(self, header: BatchHeader, position: int) -> LogRead:

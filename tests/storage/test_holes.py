@@ -549,6 +549,22 @@ def test_truncation_at_a_hole_leaves_a_log_that_continues(offset: int) -> None:
     assert world.values() == [*(value for value in VALUES[:end_offset] if value != VALUES[5]), b"next"]
 
 
+def test_batches_that_cover_a_hole_let_a_reader_reach_the_last_stable_offset() -> None:
+    world = LogWorld(ONE_SEGMENT)
+    world.append(b"before")
+    world.log.roll()
+    world.append(b"lost")
+    write_transaction(world, b"undecided", None, sequence=0)
+    world.log.roll()
+    world.append(b"after")
+    stop(world, "stopped")
+    world.disk.remove_externally(f"{DIRECTORY}/{1:020}.log")
+    world.restart()
+    assert world.give_up_holes() == [(1, 4)]
+    covering = world.log.read(1, max_bytes=1 << 20).records[0]  # A move to another log directory stores these batches.
+    assert world.log.last_stable_offset(world.log.log_end_offset) in [header.base_offset for _, header in batches(covering)]
+
+
 def test_compaction_waits_until_the_loss_of_a_hole_is_accepted() -> None:
     world = CompactWorld()
     for value in VALUES:

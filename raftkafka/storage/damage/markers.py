@@ -6,7 +6,8 @@ producer's next marker would decide it again. The markers decide nothing: they r
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterator, Mapping, Sequence
+from collections.abc import Generator, Mapping, Sequence
+from itertools import pairwise
 
 from raftkafka.storage.damage.holes import Hole, may_be_marker
 from raftkafka.storage.index import MAX_RELATIVE_OFFSET, AbortedTransaction
@@ -107,26 +108,25 @@ def marker_of(producer_id: int, control_type: ControlType, producers: ProducerSt
     )
 
 
-def covering_batches(markers: Mapping[int, bytes], epochs: LeaderEpochCache, *, start_offset: int, end_offset: int) -> bytes:
-    """Returns the markers within these offsets, and empty batches for all other offsets."""
-    parts: list[bytes] = []
-    next_offset = start_offset
-    for offset in sorted(markers):
-        if start_offset <= offset < end_offset:
-            marker = bytearray(markers[offset])
-            patch_offset_and_epoch(marker, 0, base_offset=offset, leader_epoch=epochs.epoch_at(offset))
-            parts += [*_empty_batches(epochs, start_offset=next_offset, end_offset=offset), bytes(marker)]
-            next_offset = offset + 1
-    parts += _empty_batches(epochs, start_offset=next_offset, end_offset=end_offset)
+def covering_batches(
+    markers: Mapping[int, bytes], epochs: LeaderEpochCache, producers: ProducerStates, *, start_offset: int, end_offset: int
+) -> bytes:
+    """Returns the markers within these offsets, and empty batches for all other offsets.
+
+    A batch begins wherever a leader epoch does, so that a follower learns of the epoch. One also begins wherever an open transaction does,
+    because a `read_committed` consumer gets only the batches that end by then.
+    """
+    boundaries = {*range(start_offset, end_offset, MAX_EMPTY_BATCH_OFFSETS), *markers, *(offset + 1 for offset in markers)}
+    boundaries.update(offset for _, offset in (*epochs.entries, *producers.open_transactions()))
+    base_offsets = sorted(offset for offset in boundaries if start_offset <= offset < end_offset)
+    parts = []
+    for offset, next_offset in pairwise([*base_offsets, end_offset]):
+        batch = bytearray(markers.get(offset) or _empty_batch(offset_count=next_offset - offset))
+        patch_offset_and_epoch(batch, 0, base_offset=offset, leader_epoch=epochs.epoch_at(offset))
+        parts.append(batch)
     return b"".join(parts)
 
 
-def _empty_batches(epochs: LeaderEpochCache, *, start_offset: int, end_offset: int) -> Iterator[bytes]:
-    """Yields one batch for each leader epoch in the range, so that a follower learns where the epoch begins."""
-    offset = start_offset
-    while offset < end_offset:
-        later_epoch_starts = [start for _, start in epochs.entries if start > offset]
-        next_offset = min(end_offset, offset + MAX_EMPTY_BATCH_OFFSETS, *later_epoch_starts)
-        header = read_header(build_batch([], base_offset=offset, leader_epoch=epochs.epoch_at(offset)))
-        yield bytes(with_header(b"", header._replace(last_offset_delta=next_offset - offset - 1)))
-        offset = next_offset
+def _empty_batch(*, offset_count: int) -> bytes:
+    header = read_header(build_batch([]))
+    return bytes(with_header(b"", header._replace(last_offset_delta=offset_count - 1)))

@@ -71,6 +71,11 @@ class LogDamage:
         return self.is_damaged or self.needs_examination or self.expected_end_offset > 0
 
     @property
+    def may_hide_records(self) -> bool:
+        """Whether the log has a hole, and bytes that no read returns. Those may be the hole's records, and a copy does not get them."""
+        return bool(self.holes) and any(hole.has_bytes for segment in self._segments for hole in segment.holes)
+
+    @property
     def needs_scan(self) -> bool:
         """Whether the next process must scan the whole log. No file lists the holes, so a hole ends as soon as its files are back."""
         return bool(self.holes) or self.needs_examination or self.is_unconfirmed

@@ -72,7 +72,7 @@ class LogRelocation:
         self._disabled_rules = disabled_rules
         self._moves = LogMoves(disk, rng, ports.observe)
         self._replaced: list[tuple[FoundLog, bool]] = []
-        """The superseded logs, each with whether this process has moved it."""
+        """The superseded logs, each with whether this process has made a complete copy of it."""
 
     def __iter__(self) -> Iterator[LogMove]:
         return iter(self._moves)
@@ -164,10 +164,10 @@ class LogRelocation:
     def tick(self, now_ms: int, *, delete_delay_ms: int) -> bool:
         """Copies one chunk and removes superseded logs. Returns whether the checkpoints should be written."""
         replaced, self._replaced = self._replaced, []
-        for old, has_moved in replaced:
+        for old, is_copied in replaced:
             if old.directory.offline_reason is not None or self._ports.has_log_at(old.path):  # A new log may have taken the name.
                 continue
-            if has_moved:
+            if is_copied:
                 self._removal.schedule(old.directory, old.path, old.name, Reason.COPY, due_ms=now_ms + delete_delay_ms)
             else:
                 self._removal.set_aside(old.directory, old.name, old.name, why="the partition has a newer log in another directory")
@@ -224,5 +224,5 @@ class LogRelocation:
             segment.close()
         self._ports.observe(observed("log-moved", partition=str(move.place), source=log.directory, target=moved.directory))
         self._ports.replaced(target, moved)
-        flush = Flush(directory=target, done=lambda: self._replaced.append((old, True)))
+        flush = Flush(directory=target, done=lambda: self._replaced.append((old, not log.damage.may_hide_records)))
         self._flushes.begin(flush, syncs=[f"{moved.directory}/{PARTITION_METADATA_FILE}"])

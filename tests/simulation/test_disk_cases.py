@@ -22,7 +22,7 @@ from raftkafka.simulation.disk_cases.cases import (
     Wait,
     Write,
 )
-from raftkafka.simulation.disk_cases.draw import draw_case
+from raftkafka.simulation.disk_cases.draw import draw_case, draw_outages
 from raftkafka.simulation.disk_cases.run import CaseRun
 from raftkafka.simulation.disk_cases.simulated import run_case, run_seed
 
@@ -50,6 +50,12 @@ def start(*node_ids: int) -> Start:
 
 @pytest.mark.parametrize("seed", [5, 7, 10, 18, 23, 127, 185, 312, 70692095, 70692134, 70692144, 277084895, 603746283])
 def test_seed_passes(seed: int) -> None:
+    run_case(draw_outages(seed))
+
+
+@pytest.mark.parametrize("seed", [1179, 2951])
+def test_seed_with_a_sequel_passes(seed: int) -> None:
+    assert draw_case(seed) != draw_outages(seed)
     run_seed(seed)
 
 

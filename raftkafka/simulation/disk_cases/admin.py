@@ -10,6 +10,7 @@ from raftkafka.protocol.messages.alter_partition_reassignments import (
     ReassignablePartition,
     ReassignableTopic,
 )
+from raftkafka.protocol.messages.alter_replica_log_dirs import AlterReplicaLogDir, AlterReplicaLogDirsRequest, AlterReplicaLogDirTopic
 from raftkafka.protocol.messages.create_topics import CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from raftkafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from raftkafka.protocol.messages.describe_failures import AWAITS_CONSENT, HOLES_ARE_SERVED, DescribeFailuresRequest, NotableLog
@@ -74,6 +75,12 @@ class Admin:
         partitions = [ReassignablePartition(partition_index=0, replicas=list(replicas))]
         request = AlterPartitionReassignmentsRequest(topics=[ReassignableTopic(name=topic, partitions=partitions) for topic in TOPICS])
         wait_until(self._wire.runtime, lambda: not error_of(self._wire.send_to_any(ApiKey.ALTER_PARTITION_REASSIGNMENTS, request)))
+
+    def move_logs(self, directory: str) -> None:
+        topics = [AlterReplicaLogDirTopic(name=TOPIC, partitions=[0])]
+        request = AlterReplicaLogDirsRequest(dirs=[AlterReplicaLogDir(path=directory, topics=topics)])
+        for node_id in self.replicas:
+            self._wire.send(node_id, ApiKey.ALTER_REPLICA_LOG_DIRS, request)
 
     def assigned_replicas(self) -> list[int]:
         """Returns the topic's replicas, which include the old ones until a reassignment is complete, or nothing if no node responds."""

@@ -10,6 +10,9 @@ from collections.abc import Iterable
 
 import attrs
 
+LOG_DIR = "data"
+SECOND_LOG_DIR = "data2"
+"""Only a case that moves logs has this directory. The operations damage no file in it."""
 TOPIC = "t"
 TRANSACTION_STATE = "__transaction_state"
 TOPICS = (TOPIC, TRANSACTION_STATE)
@@ -186,6 +189,16 @@ class Reassign:
 
 
 @attrs.frozen(kw_only=True)
+class MoveLogs:
+    """Begins to move the topic's replicas to a log directory of their brokers."""
+
+    directory: str
+
+    def __str__(self) -> str:
+        return f"move the logs to the directory {self.directory}"
+
+
+@attrs.frozen(kw_only=True)
 class RestoreStrayLog:
     node_id: int
 
@@ -199,7 +212,8 @@ class Action(enum.StrEnum):
     WAIT_UNTIL_HEALTHY = "wait until the running replicas are the ISR"
     READ = "let a consumer try to read the partition"
     COMMIT_TAIL = "let a consumer read the batches with acks=1 that the leader has committed"
-    THROTTLE = "throttle the replicas that are out of sync"
+    THROTTLE = "throttle the replicas that are out of sync, and the moves between log directories"
+    WAIT_FOR_MOVES = "wait until the logs have moved"
     EXPIRE = "let retention delete the oldest segments"
     FILL_DISKS = "leave each disk just enough space for the batches that it lacks"
     RECOVER = "recover the cluster, and give up the records that the leader lacks"
@@ -217,6 +231,7 @@ Step = (
     | Damage
     | Undo
     | Reassign
+    | MoveLogs
     | RestoreStrayLog
     | Action
 )
@@ -251,6 +266,10 @@ class Case:
     @property
     def has_power_failure(self) -> bool:
         return any(isinstance(step, Stop) and step.shutdown is Shutdown.POWER_FAILURE for step in self.steps)
+
+    @property
+    def moves_logs(self) -> bool:
+        return any(isinstance(step, MoveLogs) for step in self.steps)
 
     @property
     def witnesses(self) -> set[int]:

@@ -12,6 +12,8 @@ from typing import TypeVar
 import attrs
 
 from raftkafka.simulation.disk_cases.cases import (
+    LOG_DIR,
+    SECOND_LOG_DIR,
     TOPIC,
     TRANSACTION_STATE,
     Action,
@@ -20,6 +22,7 @@ from raftkafka.simulation.disk_cases.cases import (
     Damage,
     EndTransaction,
     MoveLeader,
+    MoveLogs,
     Operation,
     Place,
     Reassign,
@@ -81,6 +84,7 @@ START_GAPS_MS = (0, 0, 300, 2_000, 6_000)
 CHECKPOINT_WAIT_MS = 5_500
 """A broker has then stored its high watermark. Before that, a kill can destroy the evidence of a commit, and the operator must decide."""
 
+_IN_FIRST_DIRECTORY = (MoveLogs(directory=LOG_DIR), Action.WAIT_FOR_MOVES, Wait(duration_ms=500))
 _FROM_PEER = (Operation.COPY_FROM_PEER, Operation.COPY_OVER_FROM_PEER)
 _FROM_BACKUP = (Operation.RESTORE, Operation.RESTORE_OVER)
 _REMOVALS = (Operation.REMOVE, Operation.MOVE_AWAY, Operation.MOVE_BESIDE, Operation.COPY_BESIDE)
@@ -88,6 +92,17 @@ _REMOVALS = (Operation.REMOVE, Operation.MOVE_AWAY, Operation.MOVE_BESIDE, Opera
 
 def draw_case(seed: int) -> Case:
     """Returns the case of a seed."""
+    case = draw_outages(seed)
+    rng = random.Random(f"{seed}/sequel")
+    has_fixed_places = not any(isinstance(step, Reassign | RestoreStrayLog) or step is Action.FILL_DISKS for step in case.steps)
+    if not (has_fixed_places and _is_within_topic(case)) or rng.random() < 0.6:
+        return case
+    sequel = rng.choice((_then_moved, _then_damaged_while_moving, _then_reassigned))
+    return sequel(_case(case, [*case.steps, Action.RECOVER]), rng)
+
+
+def draw_outages(seed: int) -> Case:
+    """Returns the case of a seed without its sequel."""
     rng = random.Random(f"{seed}/disk-case")
     if random.Random(f"{seed}/late-commit").random() < 0.04:  # This choice has its own generator, so that saved seeds keep their cases.
         return attrs.evolve(_after_late_commit(_layout(seed, rng), rng), later_steps=_later_steps(rng))
@@ -216,10 +231,31 @@ def _after_late_commit(layout: Case, rng: random.Random) -> Case:
 
 def _with_second_outage(case: Case, rng: random.Random) -> Case:
     """New damage meets what the first recovery has left, such as accepted holes, stray logs and logs that were fetched again."""
+    outage = _later_outage(case, rng)
+    return _case(case, [*case.steps, Action.RECOVER, Write(batch_count=rng.choice((1, 5, 12))), *outage])
+
+
+def _later_outage(case: Case, rng: random.Random) -> list[Step]:
     damages = [damage for damage in _partition_damages(case, rng) if damage.operation not in _FROM_BACKUP]
     stopped = sorted({*(damage.node_id for damage in damages), *_nodes_to_stop(case, damages, rng)})
-    outage = [*_stops(stopped, rng), *damages, *_starts(stopped, rng)]
-    return _case(case, [*case.steps, Action.RECOVER, Write(batch_count=rng.choice((1, 5, 12))), *_without_power_failures(outage)])
+    return _without_power_failures([*_stops(stopped, rng), *damages, *_starts(stopped, rng)])
+
+
+# The sequels, which copy the logs that a recovery has left
+
+
+def _then_moved(case: Case, rng: random.Random) -> Case:
+    return _case(case, [*_IN_FIRST_DIRECTORY, *case.steps, MoveLogs(directory=SECOND_LOG_DIR), Action.WAIT_FOR_MOVES])
+
+
+def _then_damaged_while_moving(case: Case, rng: random.Random) -> Case:
+    move = [Action.THROTTLE, MoveLogs(directory=SECOND_LOG_DIR), *_gap(rng.choice((100, 700, 1_500)))]
+    return _case(case, [*_IN_FIRST_DIRECTORY, *case.steps, *move, *_later_outage(case, rng)])
+
+
+def _then_reassigned(case: Case, rng: random.Random) -> Case:
+    node_ids = rng.sample(case.node_ids, rng.randint(case.min_isr, min(3, case.node_count)))
+    return _case(case, [*case.steps, Reassign(node_ids=tuple(node_ids))])
 
 
 def _is_within_topic(case: Case) -> bool:

@@ -7,8 +7,8 @@ from typing import TypeVar, assert_never
 
 import attrs
 
-from raftkafka.simulation.disk_cases.cases import Damage, Operation, Place
-from raftkafka.simulation.disk_cases.runtime import LOG_DIR, METADATA_LOG, Files
+from raftkafka.simulation.disk_cases.cases import LOG_DIR, Damage, Operation, Place
+from raftkafka.simulation.disk_cases.runtime import METADATA_LOG, Files
 from raftkafka.simulation.disk_cases.stored_logs import HEADER, readable_batches
 
 T = TypeVar("T")

@@ -10,9 +10,9 @@ from collections.abc import Callable, Sequence
 from raftkafka.raft.consent import RecoveryPlan, plan_recovery, recover
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.disk_cases.admin import UNCLEAN, Admin
-from raftkafka.simulation.disk_cases.cases import TOPIC, TOPICS, Case, Shutdown
+from raftkafka.simulation.disk_cases.cases import LOG_DIR, TOPIC, TOPICS, Case, Shutdown
 from raftkafka.simulation.disk_cases.operations import Change, Contents, Disks
-from raftkafka.simulation.disk_cases.runtime import LOG_DIR, META_PROPERTIES, METADATA_LOG, wait_until
+from raftkafka.simulation.disk_cases.runtime import META_PROPERTIES, METADATA_LOG, wait_until
 from raftkafka.simulation.disk_cases.simulated_files import SimulatedFiles
 from raftkafka.simulation.disk_cases.wire import Wire, partitions_in
 from raftkafka.simulation.world import Violation

@@ -27,6 +27,7 @@ from raftkafka.simulation.disk_cases.cases import (
     Damage,
     EndTransaction,
     MoveLeader,
+    MoveLogs,
     Operation,
     Reassign,
     RestoreStrayLog,
@@ -47,7 +48,7 @@ from raftkafka.simulation.disk_cases.recovery import INVARIANT as RECOVERY_WORKS
 from raftkafka.simulation.disk_cases.recovery import Operator
 from raftkafka.simulation.disk_cases.replicas import Replicas
 from raftkafka.simulation.disk_cases.runtime import Runtime, wait_until
-from raftkafka.simulation.disk_cases.stored_logs import StoredLog
+from raftkafka.simulation.disk_cases.stored_logs import StoredLog, has_future_log
 from raftkafka.simulation.disk_cases.wire import Wire, partitions_in
 from raftkafka.simulation.world import Violation
 
@@ -175,6 +176,8 @@ class CaseRun:
                 self._change_disks(lambda: self._undo(step.node_ids))
             case Reassign():
                 self._admin.reassign(step.node_ids)
+            case MoveLogs():
+                self._admin.move_logs(step.directory)
             case RestoreStrayLog():
                 self._operator.restore_stray_log(step.node_id)
             case Action():
@@ -193,6 +196,11 @@ class CaseRun:
             case Action.THROTTLE:
                 self._admin.configure("follower.replication.throttled.rate", THROTTLE_BYTES_PER_SECOND)
                 self._admin.configure("follower.replication.throttled.replicas", "*", topic=TOPIC)
+                if self.case.moves_logs:
+                    self._admin.configure("replica.alter.log.dirs.io.max.bytes.per.second", THROTTLE_BYTES_PER_SECOND)
+            case Action.WAIT_FOR_MOVES:
+                if not wait_until(self._runtime, lambda: not any(has_future_log(self._runtime.files(each)) for each in self.case.node_ids)):
+                    raise Violation("a log does not finish its move to another directory", invariant="progress")
             case Action.EXPIRE:
                 self._change_disks(self._expire)
             case Action.FILL_DISKS:
@@ -296,8 +304,6 @@ class CaseRun:
         if topic == TOPIC:  # The election must pick the best log, so a batch beyond the end of the elected one stays expected.
             end_offset = max((batch.end_offset for batch in logs[leader].batches), default=0)
             self.ledger.accept_loss(logs[leader], after_damage=after_damage[leader], end_offset=end_offset)
-            if leader not in self._admin.replicas:  # The reassignment deletes its holes, with any batches that a later segment hides.
-                self.ledger.kept -= logs[leader].hidden
         else:
             self.ledger.forget_open_transactions()
 

@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Protocol
 
-from raftkafka.simulation.disk_cases.cases import Shutdown
+from raftkafka.simulation.disk_cases.cases import LOG_DIR, Shutdown
 
-LOG_DIR = "data"
 METADATA_LOG = f"{LOG_DIR}/__cluster_metadata-0"
 META_PROPERTIES = f"{LOG_DIR}/meta.properties"
 FIRST_POLL_MS = 20

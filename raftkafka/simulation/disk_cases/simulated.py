@@ -9,10 +9,10 @@ from raftkafka.base.formats import NewerFormat
 from raftkafka.base.rules import BROKEN_RULES_KEY, Rules
 from raftkafka.simulation.clock import EPOCH_MS
 from raftkafka.simulation.cluster import SimCluster
-from raftkafka.simulation.disk_cases.cases import Case, Shutdown
+from raftkafka.simulation.disk_cases.cases import LOG_DIR, SECOND_LOG_DIR, Case, Shutdown
 from raftkafka.simulation.disk_cases.draw import draw_case
 from raftkafka.simulation.disk_cases.run import CaseRun
-from raftkafka.simulation.disk_cases.runtime import LOG_DIR, META_PROPERTIES, METADATA_LOG
+from raftkafka.simulation.disk_cases.runtime import META_PROPERTIES, METADATA_LOG
 from raftkafka.simulation.disk_cases.simulated_files import SimulatedFiles, SmallDisk
 from raftkafka.simulation.events import US_PER_MS, Promise
 from raftkafka.simulation.machine import Machine
@@ -50,6 +50,8 @@ class SimulatedRuntime:
 
     def __init__(self, case: Case, broken_rules: Rules = frozenset(), *, sink: Callable[[str], None] | None = None) -> None:
         overrides = {**case.broker_configs, "controller.quorum.auto.join.enable": "true"}
+        if case.moves_logs:
+            overrides["log.dirs"] = f"{LOG_DIR},{SECOND_LOG_DIR}"
         if broken_rules:
             overrides[BROKEN_RULES_KEY] = ",".join(sorted(rule.value for rule in broken_rules))
         cluster = SimCluster(seed=case.seed, node_count=case.node_count, dynamic_quorum=True, overrides=overrides)

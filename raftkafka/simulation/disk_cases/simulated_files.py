@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from raftkafka.simulation.disk import SimDisk
-from raftkafka.simulation.disk_cases.cases import TOPIC
-from raftkafka.simulation.disk_cases.runtime import LOG_DIR
+from raftkafka.simulation.disk_cases.cases import LOG_DIR, TOPIC
 
 
 class SmallDisk(SimDisk):

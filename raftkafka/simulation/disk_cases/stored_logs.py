@@ -19,7 +19,8 @@ from typing import NamedTuple
 import attrs
 from crc32c import crc32c
 
-from raftkafka.simulation.disk_cases.runtime import LOG_DIR, Files
+from raftkafka.simulation.disk_cases.cases import LOG_DIR, SECOND_LOG_DIR
+from raftkafka.simulation.disk_cases.runtime import Files
 
 HEADER = struct.Struct(">qiibIhiqqqhii")
 MAGIC_POSITION = 16
@@ -68,9 +69,7 @@ class StoredLog:
     batches: tuple[Batch, ...] = ()
     aborted: frozenset[Abort] = frozenset()
     on_disk: frozenset[BatchId] = frozenset()
-    """Also has the batches that no broker serves: those in stray logs, and the `hidden` ones."""
-    hidden: frozenset[BatchId] = frozenset()
-    """The batches that are only in the part of a segment that the next segment overlaps."""
+    """Also has the batches that no broker serves: those in stray logs, and those that a later segment hides."""
 
     @property
     def ids(self) -> set[BatchId]:
@@ -129,8 +128,9 @@ def readable_batches(data: bytes) -> Iterator[Batch]:
 
 def read_log(files: Files, topic: str, topic_id: bytes) -> StoredLog:
     """Reads a node's replica of a topic. It is empty if its directory may belong to an earlier topic with the same name."""
-    directory = f"{LOG_DIR}/{topic}-0"
-    paths = [path for path in files.below(LOG_DIR) if re.fullmatch(rf"{directory}(\.[^/]+-stray)?/\d{{20}}\.log", path)]
+    has_moved = bool(files.below(f"{SECOND_LOG_DIR}/{topic}-0"))
+    directory = f"{SECOND_LOG_DIR if has_moved else LOG_DIR}/{topic}-0"
+    paths = [path for path in _all_files(files) if re.fullmatch(rf"({directory}|[^/]+/{topic}-0\.[^/]+-stray)/\d{{20}}\.log", path)]
     segments = {path: list(readable_batches(files.read(path))) for path in paths}
     on_disk = frozenset(batch.id for batches in segments.values() for batch in batches)
     contents = {path.removeprefix(f"{directory}/"): files.read(path) for path in files.below(directory)}
@@ -139,14 +139,21 @@ def read_log(files: Files, topic: str, topic_id: bytes) -> StoredLog:
         return StoredLog(on_disk=on_disk)
     own = {int(Path(path).stem): batches for path, batches in segments.items() if path.startswith(f"{directory}/")}
     batches = [batch for start, end in pairwise([*own, math.inf]) for batch in own[int(start)] if batch.base_offset < end]
-    in_stray_logs = {batch.id for path, found in segments.items() if not path.startswith(f"{directory}/") for batch in found}
     return StoredLog(
-        hidden=on_disk.difference(in_stray_logs, (batch.id for batch in batches)),
         start_offset=min(own, default=0),
         batches=tuple(sorted(batches, key=lambda batch: batch.base_offset)),
         on_disk=on_disk,
         aborted=frozenset(each for name, data in contents.items() if name.endswith(".txnindex") for each in _aborted_transactions(data)),
     )
+
+
+def has_future_log(files: Files) -> bool:
+    """Returns whether a node is copying a log to another log directory."""
+    return any("-future/" in path for path in _all_files(files))
+
+
+def _all_files(files: Files) -> list[str]:
+    return [*files.below(LOG_DIR), *files.below(SECOND_LOG_DIR)]
 
 
 def recovery_point(files: Files, topic: str) -> int:

@@ -13,6 +13,7 @@ from raftkafka.base.failures import ALWAYS_LOGGED_COUNT, UNEXPECTED_FAILURE, Fai
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.broker.handlers import describe_cluster, handler
 from raftkafka.broker.network.connection import Connection
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.framing import encode_request
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest, CreateTopicsResponse
 from raftkafka.protocol.messages.delete_records import (
@@ -84,7 +85,7 @@ def metadata(node: OneNode, connection: Connection | None = None) -> MetadataRes
 
 def test_handler_exception_returns_an_error_and_keeps_the_connection(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
     connection = node.connect()
-    handler(describe_cluster.API_KEY)  # imports the handler module
+    handler(ApiKey.DESCRIBE_CLUSTER)  # imports the handler module
     with expect_one_contained_failure(node):
         with monkeypatch.context() as patch:
             patch.setattr(describe_cluster, "cluster_operations", fail)
@@ -126,7 +127,7 @@ def test_connection_is_closed_if_no_error_response_is_possible(node: OneNode, mo
 def test_exception_in_an_early_request_is_contained(monkeypatch: pytest.MonkeyPatch) -> None:
     node = OneNode(is_up=False)
     connection = node.connect()
-    handler(describe_cluster.API_KEY)
+    handler(ApiKey.DESCRIBE_CLUSTER)
     with monkeypatch.context() as patch:
         patch.setattr(describe_cluster, "cluster_operations", fail)
         node.send(connection, encode_request(60, 0, 1, "test", DescribeClusterRequest())[4:])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib
+import re
 
 import pytest
 
@@ -167,10 +168,10 @@ def test_disabled_share_apis_return_unsupported_version(node: OneNode, key: int)
         assert rejected.error_code == ErrorCode.UNSUPPORTED_VERSION
 
 
-def test_every_handler_module_declares_its_api_key() -> None:
+def test_every_handler_module_names_its_api() -> None:
     for key, name in {**SUPPORTED_APIS, **CUSTOM_APIS}.items():
         module = importlib.import_module(f"raftkafka.broker.handlers.{name}")
-        assert key in getattr(module, "API_KEYS", ()) or key == module.API_KEY
+        assert re.search(rf"\b{APIS[key].name} \({key}\b", module.__doc__ or ""), name
 
 
 def test_write_share_state_rejects_unknown_delivery_state(node: OneNode) -> None:

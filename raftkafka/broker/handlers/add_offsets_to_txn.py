@@ -16,11 +16,9 @@ from raftkafka.broker.requests.legacy_errors import hide_fencing
 from raftkafka.broker.services import Services
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.group.coordinator import OFFSETS_TOPIC
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest, AddOffsetsToTxnResponse
 from raftkafka.transaction.values import Producer
 
-API_KEY = ApiKey.ADD_OFFSETS_TO_TXN
 FIRST_VERSION_WITH_FENCED = 2
 
 

@@ -19,7 +19,6 @@ from raftkafka.broker.requests.auto_topic_creation import is_internal
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.legacy_errors import hide_fencing
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.add_partitions_to_txn import (
     AddPartitionsToTxnPartitionResult,
     AddPartitionsToTxnRequest,
@@ -31,7 +30,6 @@ from raftkafka.protocol.messages.add_partitions_to_txn import (
 )
 from raftkafka.transaction.values import TRANSACTION_VERSION_2, Producer
 
-API_KEY = ApiKey.ADD_PARTITIONS_TO_TXN
 FIRST_BROKER_VERSION = 4
 FIRST_VERSION_WITH_FENCED = 2
 

@@ -13,10 +13,7 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse
-
-API_KEY = ApiKey.ADD_RAFT_VOTER
 
 
 def handle(services: Services, request: AddRaftVoterRequest, context: RequestContext, respond: Respond) -> None:

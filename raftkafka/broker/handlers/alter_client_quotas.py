@@ -10,10 +10,7 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.alter_client_quotas import AlterClientQuotasRequest, AlterClientQuotasResponse, AlteredEntryData
-
-API_KEY = ApiKey.ALTER_CLIENT_QUOTAS
 
 
 def handle(services: Services, request: AlterClientQuotasRequest, context: RequestContext, respond: Respond) -> None:

@@ -13,10 +13,7 @@ from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
 from raftkafka.controller.admin.config_control import ConfigChange, Operation, resource_response
 from raftkafka.metadata.configs import ResourceType
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.alter_configs import AlterConfigsRequest, AlterConfigsResource, AlterConfigsResponse
-
-API_KEY = ApiKey.ALTER_CONFIGS
 
 
 def handle(services: Services, request: AlterConfigsRequest, context: RequestContext, respond: Respond) -> None:

@@ -11,13 +11,10 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     AlterPartitionReassignmentsResponse,
 )
-
-API_KEY = ApiKey.ALTER_PARTITION_REASSIGNMENTS
 
 
 def handle(services: Services, request: AlterPartitionReassignmentsRequest, context: RequestContext, respond: Respond) -> None:

@@ -14,15 +14,12 @@ from raftkafka.base.ids import TopicPartition
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.alter_replica_log_dirs import (
     AlterReplicaLogDirPartitionResult,
     AlterReplicaLogDirsRequest,
     AlterReplicaLogDirsResponse,
     AlterReplicaLogDirTopicResult,
 )
-
-API_KEY = ApiKey.ALTER_REPLICA_LOG_DIRS
 
 
 def handle(services: Services, request: AlterReplicaLogDirsRequest, context: RequestContext, respond: Respond) -> None:

@@ -7,15 +7,12 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.handlers.share_group_heartbeat import require_share_groups
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.alter_share_group_offsets import (
     AlterShareGroupOffsetsRequest,
     AlterShareGroupOffsetsResponse,
     AlterShareGroupOffsetsResponsePartition,
     AlterShareGroupOffsetsResponseTopic,
 )
-
-API_KEY = ApiKey.ALTER_SHARE_GROUP_OFFSETS
 
 
 def handle(services: Services, request: AlterShareGroupOffsetsRequest, context: RequestContext, respond: Respond) -> None:

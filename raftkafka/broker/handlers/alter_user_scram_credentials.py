@@ -7,15 +7,12 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.alter_user_scram_credentials import (
     AlterUserScramCredentialsRequest,
     AlterUserScramCredentialsResponse,
     AlterUserScramCredentialsResult,
     changes_of,
 )
-
-API_KEY = ApiKey.ALTER_USER_SCRAM_CREDENTIALS
 
 
 def handle(services: Services, request: AlterUserScramCredentialsRequest, context: RequestContext, respond: Respond) -> None:

@@ -11,10 +11,7 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.balance_cluster import BalanceClusterRequest, BalanceClusterResponse
-
-API_KEY = ApiKey.BALANCE_CLUSTER
 
 
 def handle(services: Services, request: BalanceClusterRequest, context: RequestContext, respond: Respond) -> None:

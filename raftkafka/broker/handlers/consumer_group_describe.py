@@ -10,14 +10,11 @@ from raftkafka.broker.handlers.consumer_group_heartbeat import require_consumer_
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.consumer_group_describe import (
     ConsumerGroupDescribeRequest,
     ConsumerGroupDescribeResponse,
     DescribedGroup,
 )
-
-API_KEY = ApiKey.CONSUMER_GROUP_DESCRIBE
 
 
 def handle(services: Services, request: ConsumerGroupDescribeRequest, context: RequestContext, respond: Respond) -> None:

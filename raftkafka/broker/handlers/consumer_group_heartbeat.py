@@ -13,10 +13,8 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.controller.admin.feature_control import GROUP_VERSION
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse
 
-API_KEY = ApiKey.CONSUMER_GROUP_HEARTBEAT
 PROTOCOL = "consumer"
 
 

@@ -8,10 +8,7 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.create_acls import AclCreationResult, CreateAclsRequest, CreateAclsResponse
-
-API_KEY = ApiKey.CREATE_ACLS
 
 
 def handle(services: Services, request: CreateAclsRequest, context: RequestContext, respond: Respond) -> None:

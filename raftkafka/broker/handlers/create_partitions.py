@@ -7,10 +7,7 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopicResult
-
-API_KEY = ApiKey.CREATE_PARTITIONS
 
 
 def handle(services: Services, request: CreatePartitionsRequest, context: RequestContext, respond: Respond) -> None:

@@ -11,10 +11,7 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.create_topics import CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse
-
-API_KEY = ApiKey.CREATE_TOPICS
 
 
 def handle(services: Services, request: CreateTopicsRequest, context: RequestContext, respond: Respond) -> None:

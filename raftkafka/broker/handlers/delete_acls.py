@@ -8,10 +8,7 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.delete_acls import DeleteAclsFilterResult, DeleteAclsRequest, DeleteAclsResponse
-
-API_KEY = ApiKey.DELETE_ACLS
 
 
 def handle(services: Services, request: DeleteAclsRequest, context: RequestContext, respond: Respond) -> None:

@@ -6,10 +6,7 @@ from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.delete_groups import DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse
-
-API_KEY = ApiKey.DELETE_GROUPS
 
 
 def handle(services: Services, request: DeleteGroupsRequest, context: RequestContext, respond: Respond) -> None:

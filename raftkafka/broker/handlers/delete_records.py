@@ -15,7 +15,6 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.auto_topic_creation import is_internal
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.delete_records import (
     DeleteRecordsPartitionResult,
     DeleteRecordsRequest,
@@ -23,8 +22,6 @@ from raftkafka.protocol.messages.delete_records import (
     DeleteRecordsTopicResult,
 )
 from raftkafka.replication.delete_records import UNKNOWN_LOW_WATERMARK, DeletedRecords
-
-API_KEY = ApiKey.DELETE_RECORDS
 
 
 def handle(services: Services, request: DeleteRecordsRequest, context: RequestContext, respond: Respond) -> None:

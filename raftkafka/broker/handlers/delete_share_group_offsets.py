@@ -7,14 +7,11 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.handlers.share_group_heartbeat import require_share_groups
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.delete_share_group_offsets import (
     DeleteShareGroupOffsetsRequest,
     DeleteShareGroupOffsetsResponse,
     DeleteShareGroupOffsetsResponseTopic,
 )
-
-API_KEY = ApiKey.DELETE_SHARE_GROUP_OFFSETS
 
 
 def handle(services: Services, request: DeleteShareGroupOffsetsRequest, context: RequestContext, respond: Respond) -> None:

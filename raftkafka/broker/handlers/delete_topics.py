@@ -7,10 +7,7 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.delete_topics import DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse
-
-API_KEY = ApiKey.DELETE_TOPICS
 
 
 def handle(services: Services, request: DeleteTopicsRequest, context: RequestContext, respond: Respond) -> None:

@@ -7,10 +7,7 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.controller.admin.acl_control import check_filter, matching_acls
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_acls import AclDescription, DescribeAclsRequest, DescribeAclsResource, DescribeAclsResponse
-
-API_KEY = ApiKey.DESCRIBE_ACLS
 
 
 def handle(services: Services, request: DescribeAclsRequest, context: RequestContext, respond: Respond) -> None:

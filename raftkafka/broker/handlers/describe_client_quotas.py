@@ -13,7 +13,6 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.metadata.client_quotas import CLIENT_ID, ENTITY_TYPES, IP, USER
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_client_quotas import (
     ComponentData,
     DescribeClientQuotasRequest,
@@ -23,7 +22,6 @@ from raftkafka.protocol.messages.describe_client_quotas import (
     ValueData,
 )
 
-API_KEY = ApiKey.DESCRIBE_CLIENT_QUOTAS
 EXACT, DEFAULT, SPECIFIED = 0, 1, 2
 """The match types of a filter component."""
 

@@ -11,10 +11,8 @@ from raftkafka.broker.authorization.authorized_operations import cluster_operati
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_cluster import DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse
 
-API_KEY = ApiKey.DESCRIBE_CLUSTER
 BROKER_ENDPOINTS = 1
 CONTROLLER_ENDPOINTS = 2
 

@@ -28,7 +28,6 @@ from raftkafka.metadata.config_layers import (
     describe_topic,
 )
 from raftkafka.metadata.configs import CLUSTER_DEFAULT, ResourceType
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_configs import (
     DescribeConfigsRequest,
     DescribeConfigsResource,
@@ -37,8 +36,6 @@ from raftkafka.protocol.messages.describe_configs import (
     DescribeConfigsResult,
     DescribeConfigsSynonym,
 )
-
-API_KEY = ApiKey.DESCRIBE_CONFIGS
 
 
 def handle(services: Services, request: DescribeConfigsRequest, context: RequestContext, respond: Respond) -> None:

@@ -9,7 +9,6 @@ from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_failures import (
     AWAITS_CONSENT,
     HOLES_ARE_SERVED,
@@ -24,8 +23,6 @@ from raftkafka.protocol.messages.describe_failures import (
 from raftkafka.replication.partition import Partition
 from raftkafka.storage.damage.lost_end import lost_aborts
 from raftkafka.storage.partition_log import PartitionLog
-
-API_KEY = ApiKey.DESCRIBE_FAILURES
 
 
 def handle(services: Services, request: DescribeFailuresRequest, context: RequestContext, respond: Respond) -> None:

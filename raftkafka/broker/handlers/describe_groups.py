@@ -9,10 +9,7 @@ from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_groups import DescribedGroup, DescribeGroupsRequest, DescribeGroupsResponse
-
-API_KEY = ApiKey.DESCRIBE_GROUPS
 
 
 def handle(services: Services, request: DescribeGroupsRequest, context: RequestContext, respond: Respond) -> None:

@@ -13,7 +13,6 @@ from raftkafka.base.ids import TopicPartition
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_log_dirs import (
     DescribeLogDirsPartition,
     DescribeLogDirsRequest,
@@ -24,7 +23,6 @@ from raftkafka.protocol.messages.describe_log_dirs import (
 from raftkafka.storage.directories.log_directory import LogDirectory
 from raftkafka.storage.partition_log import PartitionLog
 
-API_KEY = ApiKey.DESCRIBE_LOG_DIRS
 UNKNOWN_BYTES = -1
 
 

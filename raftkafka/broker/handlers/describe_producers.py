@@ -8,7 +8,6 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.controller.topics.creation import validate_topic_name
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_producers import (
     DescribeProducersRequest,
     DescribeProducersResponse,
@@ -16,8 +15,6 @@ from raftkafka.protocol.messages.describe_producers import (
     ProducerState,
     TopicResponse,
 )
-
-API_KEY = ApiKey.DESCRIBE_PRODUCERS
 
 
 def handle(services: Services, request: DescribeProducersRequest, context: RequestContext, respond: Respond) -> None:

@@ -10,10 +10,7 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_quorum import DescribeQuorumRequest, DescribeQuorumResponse
-
-API_KEY = ApiKey.DESCRIBE_QUORUM
 
 
 def handle(services: Services, request: DescribeQuorumRequest, context: RequestContext, respond: Respond) -> None:

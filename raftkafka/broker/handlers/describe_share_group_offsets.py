@@ -7,14 +7,11 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.handlers.share_group_heartbeat import require_share_groups
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_share_group_offsets import (
     DescribeShareGroupOffsetsRequest,
     DescribeShareGroupOffsetsResponse,
     DescribeShareGroupOffsetsResponseGroup,
 )
-
-API_KEY = ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS
 
 
 def handle(services: Services, request: DescribeShareGroupOffsetsRequest, context: RequestContext, respond: Respond) -> None:

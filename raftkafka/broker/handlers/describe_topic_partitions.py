@@ -17,7 +17,6 @@ from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.metadata.acls import AclResource, Operation
 from raftkafka.metadata.topics import PartitionRegistration, TopicImage
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_topic_partitions import (
     Cursor,
     DescribeTopicPartitionsRequest,
@@ -25,8 +24,6 @@ from raftkafka.protocol.messages.describe_topic_partitions import (
     DescribeTopicPartitionsResponsePartition,
     DescribeTopicPartitionsResponseTopic,
 )
-
-API_KEY = ApiKey.DESCRIBE_TOPIC_PARTITIONS
 
 
 def handle(services: Services, request: DescribeTopicPartitionsRequest, context: RequestContext, respond: Respond) -> None:

@@ -6,14 +6,11 @@ from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_transactions import (
     DescribeTransactionsRequest,
     DescribeTransactionsResponse,
     TransactionState,
 )
-
-API_KEY = ApiKey.DESCRIBE_TRANSACTIONS
 
 
 def handle(services: Services, request: DescribeTransactionsRequest, context: RequestContext, respond: Respond) -> None:

@@ -8,15 +8,12 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_user_scram_credentials import (
     CredentialInfo,
     DescribeUserScramCredentialsRequest,
     DescribeUserScramCredentialsResponse,
     DescribeUserScramCredentialsResult,
 )
-
-API_KEY = ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS
 
 
 def handle(services: Services, request: DescribeUserScramCredentialsRequest, context: RequestContext, respond: Respond) -> None:

@@ -11,10 +11,7 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult
-
-API_KEY = ApiKey.ELECT_LEADERS
 
 
 def handle(services: Services, request: ElectLeadersRequest, context: RequestContext, respond: Respond) -> None:

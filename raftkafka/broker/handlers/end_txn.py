@@ -13,11 +13,9 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.legacy_errors import hide_fencing
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.end_txn import EndTxnRequest, EndTxnResponse
 from raftkafka.transaction.values import TRANSACTION_VERSION_2, Producer
 
-API_KEY = ApiKey.END_TXN
 FIRST_VERSION_WITH_FENCED = 2
 FIRST_VERSION_WITH_OWN_EPOCH = 5
 

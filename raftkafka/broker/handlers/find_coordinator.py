@@ -17,11 +17,9 @@ from raftkafka.broker.services import Services
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC
 from raftkafka.group.coordinator import OFFSETS_TOPIC
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.find_coordinator import Coordinator, FindCoordinatorRequest, FindCoordinatorResponse
 from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC
 
-API_KEY = ApiKey.FIND_COORDINATOR
 TOPIC_OF_KEY_TYPE = {0: OFFSETS_TOPIC, 1: TRANSACTIONS_TOPIC, 2: SHARE_STATE_TOPIC}
 
 

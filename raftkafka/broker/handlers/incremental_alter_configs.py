@@ -17,15 +17,12 @@ from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
 from raftkafka.controller.admin.config_control import ConfigChange, resource_response
 from raftkafka.metadata.configs import ResourceType
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.alter_configs import AlterConfigsResourceResponse
 from raftkafka.protocol.messages.incremental_alter_configs import (
     AlterConfigsResource,
     IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 )
-
-API_KEY = ApiKey.INCREMENTAL_ALTER_CONFIGS
 
 
 def handle(services: Services, request: IncrementalAlterConfigsRequest, context: RequestContext, respond: Respond) -> None:

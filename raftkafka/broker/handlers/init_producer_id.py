@@ -15,10 +15,8 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.legacy_errors import hide_fencing
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 
-API_KEY = ApiKey.INIT_PRODUCER_ID
 FIRST_VERSION_WITH_FENCED = 4
 
 

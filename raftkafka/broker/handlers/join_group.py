@@ -11,10 +11,7 @@ from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
-
-API_KEY = ApiKey.JOIN_GROUP
 
 
 def handle(services: Services, request: JoinGroupRequest, context: RequestContext, respond: Respond) -> None:

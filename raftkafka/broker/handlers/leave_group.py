@@ -10,10 +10,7 @@ from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse
-
-API_KEY = ApiKey.LEAVE_GROUP
 
 
 def handle(services: Services, request: LeaveGroupRequest, context: RequestContext, respond: Respond) -> None:

@@ -11,10 +11,8 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.metadata.configs import ResourceType
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.list_config_resources import ConfigResource, ListConfigResourcesRequest, ListConfigResourcesResponse
 
-API_KEY = ApiKey.LIST_CONFIG_RESOURCES
 LISTED_TYPES = (ResourceType.GROUP, ResourceType.CLIENT_METRICS, ResourceType.BROKER_LOGGER, ResourceType.BROKER, ResourceType.TOPIC)
 """The resource types, in the order of the response."""
 

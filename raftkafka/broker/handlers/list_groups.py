@@ -9,10 +9,7 @@ from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
-
-API_KEY = ApiKey.LIST_GROUPS
 
 
 def handle(services: Services, request: ListGroupsRequest, context: RequestContext, respond: Respond) -> None:

@@ -19,7 +19,6 @@ from raftkafka.base.ids import PartitionKey
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.list_offsets import (
     ListOffsetsPartition,
     ListOffsetsPartitionResponse,
@@ -29,7 +28,6 @@ from raftkafka.protocol.messages.list_offsets import (
 )
 from raftkafka.replication.offset_queries import EARLIEST_LOCAL, EARLIEST_PENDING_UPLOAD, LATEST_TIERED, MAX_TIMESTAMP
 
-API_KEY = ApiKey.LIST_OFFSETS
 FIRST_WITH_OFFSET_NOT_AVAILABLE = 5
 _FIRST_VERSION_OF = {MAX_TIMESTAMP: 7, EARLIEST_LOCAL: 8, LATEST_TIERED: 9, EARLIEST_PENDING_UPLOAD: 11}
 """The first version that allows each special timestamp."""

@@ -7,10 +7,7 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.list_partition_reassignments import ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse
-
-API_KEY = ApiKey.LIST_PARTITION_REASSIGNMENTS
 
 
 def handle(services: Services, request: ListPartitionReassignmentsRequest, context: RequestContext, respond: Respond) -> None:

@@ -13,10 +13,7 @@ from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.list_transactions import ListTransactionsRequest, ListTransactionsResponse
-
-API_KEY = ApiKey.LIST_TRANSACTIONS
 
 
 def handle(services: Services, request: ListTransactionsRequest, context: RequestContext, respond: Respond) -> None:

@@ -28,7 +28,6 @@ from raftkafka.broker.requests.requested_topics import FIRST_VERSION_WITH_TOPIC_
 from raftkafka.broker.services import Services
 from raftkafka.metadata.brokers import BrokerRegistration
 from raftkafka.metadata.topics import PartitionRegistration, TopicImage
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.metadata import (
     MetadataRequest,
     MetadataRequestTopic,
@@ -37,8 +36,6 @@ from raftkafka.protocol.messages.metadata import (
     MetadataResponsePartition,
     MetadataResponseTopic,
 )
-
-API_KEY = ApiKey.METADATA
 
 
 def handle(services: Services, request: MetadataRequest, context: RequestContext, respond: Respond) -> None:

@@ -9,15 +9,12 @@ from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.offset_commit import (
     OffsetCommitRequest,
     OffsetCommitResponse,
     OffsetCommitResponsePartition,
     OffsetCommitResponseTopic,
 )
-
-API_KEY = ApiKey.OFFSET_COMMIT
 
 
 def handle(services: Services, request: OffsetCommitRequest, context: RequestContext, respond: Respond) -> None:

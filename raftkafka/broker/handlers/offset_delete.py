@@ -9,10 +9,7 @@ from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.offset_delete import OffsetDeleteRequest, OffsetDeleteResponse
-
-API_KEY = ApiKey.OFFSET_DELETE
 
 
 def handle(services: Services, request: OffsetDeleteRequest, context: RequestContext, respond: Respond) -> None:

@@ -11,7 +11,6 @@ from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.offset_fetch import (
     OffsetFetchRequest,
     OffsetFetchResponse,
@@ -19,8 +18,6 @@ from raftkafka.protocol.messages.offset_fetch import (
     OffsetFetchResponsePartition,
     OffsetFetchResponseTopic,
 )
-
-API_KEY = ApiKey.OFFSET_FETCH
 
 
 def handle(services: Services, request: OffsetFetchRequest, context: RequestContext, respond: Respond) -> None:

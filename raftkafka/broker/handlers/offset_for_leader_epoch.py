@@ -10,7 +10,6 @@ from raftkafka.base.ids import PartitionKey
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.offset_for_leader_epoch import (
     EpochEndOffset,
     OffsetForLeaderEpochRequest,
@@ -18,8 +17,6 @@ from raftkafka.protocol.messages.offset_for_leader_epoch import (
     OffsetForLeaderPartition,
     OffsetForLeaderTopicResult,
 )
-
-API_KEY = ApiKey.OFFSET_FOR_LEADER_EPOCH
 
 
 def handle(services: Services, request: OffsetForLeaderEpochRequest, context: RequestContext, respond: Respond) -> None:

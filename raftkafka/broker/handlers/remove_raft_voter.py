@@ -11,10 +11,7 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest, RemoveRaftVoterResponse
-
-API_KEY = ApiKey.REMOVE_RAFT_VOTER
 
 
 def handle(services: Services, request: RemoveRaftVoterRequest, context: RequestContext, respond: Respond) -> None:

@@ -10,10 +10,7 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.handlers.sasl_handshake import NOT_A_SASL_LISTENER
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.sasl_authenticate import SaslAuthenticateRequest, SaslAuthenticateResponse
-
-API_KEY = ApiKey.SASL_AUTHENTICATE
 
 
 def handle(services: Services, request: SaslAuthenticateRequest, context: RequestContext, respond: Respond) -> None:

@@ -9,10 +9,8 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
 
-API_KEY = ApiKey.SASL_HANDSHAKE
 NOT_A_SASL_LISTENER = "This listener does not use SASL. Set security.protocol=PLAINTEXT or SSL on the client."
 
 

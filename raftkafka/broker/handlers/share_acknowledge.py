@@ -12,11 +12,8 @@ from raftkafka.broker.handlers.share_fetch import add_leader_hints
 from raftkafka.broker.handlers.share_group_heartbeat import require_share_groups
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages import share_acknowledge
 from raftkafka.protocol.messages.share_acknowledge import ShareAcknowledgeRequest, ShareAcknowledgeResponse
-
-API_KEY = ApiKey.SHARE_ACKNOWLEDGE
 
 
 def handle(services: Services, request: ShareAcknowledgeRequest, context: RequestContext, respond: Respond) -> None:

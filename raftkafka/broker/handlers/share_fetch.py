@@ -18,11 +18,9 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.handlers.share_group_heartbeat import require_share_groups
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages import share_fetch
 from raftkafka.protocol.messages.share_fetch import ShareFetchRequest, ShareFetchResponse
 
-API_KEY = ApiKey.SHARE_FETCH
 _LEADER_MOVED_CODES = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 
 

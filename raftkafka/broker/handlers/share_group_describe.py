@@ -7,10 +7,7 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.handlers.share_group_heartbeat import require_share_groups
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.share_group_describe import DescribedGroup, ShareGroupDescribeRequest, ShareGroupDescribeResponse
-
-API_KEY = ApiKey.SHARE_GROUP_DESCRIBE
 
 
 def handle(services: Services, request: ShareGroupDescribeRequest, context: RequestContext, respond: Respond) -> None:

@@ -11,10 +11,7 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.controller.admin.feature_control import SHARE_VERSION
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse
-
-API_KEY = ApiKey.SHARE_GROUP_HEARTBEAT
 
 
 def handle(services: Services, request: ShareGroupHeartbeatRequest, context: RequestContext, respond: Respond) -> None:

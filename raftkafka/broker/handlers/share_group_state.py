@@ -21,8 +21,6 @@ from raftkafka.coordinator.share_states import ShareStateResult, StateApi
 from raftkafka.coordinator.timers import Instant
 from raftkafka.protocol.registry import APIS
 
-API_KEYS = tuple(StateApi)
-
 
 def handle(services: Services, request: Any, context: RequestContext, respond: Respond) -> None:
     """Responds with a result for each share-partition.
@@ -47,6 +45,6 @@ def handle(services: Services, request: Any, context: RequestContext, respond: R
 
 def error_response(request: Any, error: ApiError, version: int) -> Any:
     """Builds a response with this error for every share-partition."""
-    api = next(StateApi(key) for key in API_KEYS if APIS[key].request is type(request))
+    api = next(each for each in StateApi if APIS[each].request is type(request))
     failure = ShareStateResult(error_code=error.code, error_message=error.message or None)
     return response_of(api, dict.fromkeys(requested_partitions(request), failure))

@@ -9,10 +9,7 @@ from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
-
-API_KEY = ApiKey.SYNC_GROUP
 
 
 def handle(services: Services, request: SyncGroupRequest, context: RequestContext, respond: Respond) -> None:

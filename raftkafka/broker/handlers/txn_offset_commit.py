@@ -12,15 +12,12 @@ from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.txn_offset_commit import (
     TxnOffsetCommitRequest,
     TxnOffsetCommitResponse,
     TxnOffsetCommitResponsePartition,
     TxnOffsetCommitResponseTopic,
 )
-
-API_KEY = ApiKey.TXN_OFFSET_COMMIT
 
 
 def handle(services: Services, request: TxnOffsetCommitRequest, context: RequestContext, respond: Respond) -> None:

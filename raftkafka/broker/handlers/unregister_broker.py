@@ -7,10 +7,7 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.unregister_broker import UnregisterBrokerRequest, UnregisterBrokerResponse
-
-API_KEY = ApiKey.UNREGISTER_BROKER
 
 
 def handle(services: Services, request: UnregisterBrokerRequest, context: RequestContext, respond: Respond) -> None:

@@ -12,10 +12,7 @@ from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
 from raftkafka.controller.admin.feature_control import KRAFT_VERSION, update_features_error
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.update_features import UpdateFeaturesRequest, UpdateFeaturesResponse
-
-API_KEY = ApiKey.UPDATE_FEATURES
 
 
 def handle(services: Services, request: UpdateFeaturesRequest, context: RequestContext, respond: Respond) -> None:

@@ -14,7 +14,6 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.coordinator.timers import Instant
-from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.write_txn_markers import (
     WritableTxnMarkerPartitionResult,
     WritableTxnMarkerResult,
@@ -22,8 +21,6 @@ from raftkafka.protocol.messages.write_txn_markers import (
     WriteTxnMarkersRequest,
     WriteTxnMarkersResponse,
 )
-
-API_KEY = ApiKey.WRITE_TXN_MARKERS
 
 
 def handle(services: Services, request: WriteTxnMarkersRequest, context: RequestContext, respond: Respond) -> None:

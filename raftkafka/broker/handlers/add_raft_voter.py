@@ -9,16 +9,10 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError
-from raftkafka.broker.handlers.responder import Respond
-from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
-from raftkafka.broker.services import Services
 from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse
 
-
-def handle(services: Services, request: AddRaftVoterRequest, context: RequestContext, respond: Respond) -> None:
-    """Forwards the request to the quorum leader."""
-    forward(services, request, AddRaftVoterResponse, error_response, context, respond)
+handle = forward
 
 
 def error_response(request: AddRaftVoterRequest, error: ApiError, version: int) -> AddRaftVoterResponse:

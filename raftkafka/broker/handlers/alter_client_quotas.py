@@ -6,16 +6,10 @@ Not implemented: host names as IP entities (use an address, because nodes may re
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError
-from raftkafka.broker.handlers.responder import Respond
-from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
-from raftkafka.broker.services import Services
 from raftkafka.protocol.messages.alter_client_quotas import AlterClientQuotasRequest, AlterClientQuotasResponse, AlteredEntryData
 
-
-def handle(services: Services, request: AlterClientQuotasRequest, context: RequestContext, respond: Respond) -> None:
-    """Forwards the request to the active controller."""
-    forward(services, request, AlterClientQuotasResponse, error_response, context, respond)
+handle = forward
 
 
 def error_response(request: AlterClientQuotasRequest, error: ApiError, version: int) -> AlterClientQuotasResponse:

@@ -34,7 +34,7 @@ def handle(services: Services, request: AlterConfigsRequest, context: RequestCon
         respond(completed(AlterConfigsResponse()))
         return
     forwarded = AlterConfigsRequest(resources=remaining, validate_only=request.validate_only)
-    forward(services, forwarded, AlterConfigsResponse, error_response, context, respond, completed=completed)
+    forward(services, forwarded, context, respond, completed=completed)
 
 
 def error_response(request: AlterConfigsRequest, error: ApiError, version: int) -> AlterConfigsResponse:

@@ -7,19 +7,13 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError
-from raftkafka.broker.handlers.responder import Respond
-from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
-from raftkafka.broker.services import Services
 from raftkafka.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     AlterPartitionReassignmentsResponse,
 )
 
-
-def handle(services: Services, request: AlterPartitionReassignmentsRequest, context: RequestContext, respond: Respond) -> None:
-    """Forwards the request to the active controller."""
-    forward(services, request, AlterPartitionReassignmentsResponse, error_response, context, respond)
+handle = forward
 
 
 def error_response(request: AlterPartitionReassignmentsRequest, error: ApiError, version: int) -> AlterPartitionReassignmentsResponse:

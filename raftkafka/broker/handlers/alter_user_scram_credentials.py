@@ -3,10 +3,7 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError
-from raftkafka.broker.handlers.responder import Respond
-from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
-from raftkafka.broker.services import Services
 from raftkafka.protocol.messages.alter_user_scram_credentials import (
     AlterUserScramCredentialsRequest,
     AlterUserScramCredentialsResponse,
@@ -14,10 +11,7 @@ from raftkafka.protocol.messages.alter_user_scram_credentials import (
     changes_of,
 )
 
-
-def handle(services: Services, request: AlterUserScramCredentialsRequest, context: RequestContext, respond: Respond) -> None:
-    """Forwards the request to the active controller."""
-    forward(services, request, AlterUserScramCredentialsResponse, error_response, context, respond)
+handle = forward
 
 
 def error_response(request: AlterUserScramCredentialsRequest, error: ApiError, version: int) -> AlterUserScramCredentialsResponse:

@@ -7,16 +7,10 @@ The API is not advertised, because Kafka clients do not know it. `raftkafka bala
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError
-from raftkafka.broker.handlers.responder import Respond
-from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
-from raftkafka.broker.services import Services
 from raftkafka.protocol.messages.balance_cluster import BalanceClusterRequest, BalanceClusterResponse
 
-
-def handle(services: Services, request: BalanceClusterRequest, context: RequestContext, respond: Respond) -> None:
-    """Forwards the request to the active controller."""
-    forward(services, request, BalanceClusterResponse, error_response, context, respond)
+handle = forward
 
 
 def error_response(request: BalanceClusterRequest, error: ApiError, version: int) -> BalanceClusterResponse:

@@ -14,7 +14,7 @@ from raftkafka.protocol.messages.create_acls import AclCreationResult, CreateAcl
 def handle(services: Services, request: CreateAclsRequest, context: RequestContext, respond: Respond) -> None:
     """Forwards the request to the active controller."""
     require_authorizer(services)
-    forward(services, request, CreateAclsResponse, error_response, context, respond)
+    forward(services, request, context, respond)
 
 
 def error_response(request: CreateAclsRequest, error: ApiError, version: int) -> CreateAclsResponse:

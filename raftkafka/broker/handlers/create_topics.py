@@ -7,16 +7,10 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError
-from raftkafka.broker.handlers.responder import Respond
-from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
-from raftkafka.broker.services import Services
 from raftkafka.protocol.messages.create_topics import CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse
 
-
-def handle(services: Services, request: CreateTopicsRequest, context: RequestContext, respond: Respond) -> None:
-    """Forwards the request to the active controller."""
-    forward(services, request, CreateTopicsResponse, error_response, context, respond)
+handle = forward
 
 
 def error_response(request: CreateTopicsRequest, error: ApiError, version: int) -> CreateTopicsResponse:

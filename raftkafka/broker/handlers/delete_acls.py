@@ -14,7 +14,7 @@ from raftkafka.protocol.messages.delete_acls import DeleteAclsFilterResult, Dele
 def handle(services: Services, request: DeleteAclsRequest, context: RequestContext, respond: Respond) -> None:
     """Forwards the request to the active controller."""
     require_authorizer(services)
-    forward(services, request, DeleteAclsResponse, error_response, context, respond)
+    forward(services, request, context, respond)
 
 
 def error_response(request: DeleteAclsRequest, error: ApiError, version: int) -> DeleteAclsResponse:

@@ -3,16 +3,10 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError
-from raftkafka.broker.handlers.responder import Respond
-from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
-from raftkafka.broker.services import Services
 from raftkafka.protocol.messages.delete_topics import DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse
 
-
-def handle(services: Services, request: DeleteTopicsRequest, context: RequestContext, respond: Respond) -> None:
-    """Forwards the request to the active controller."""
-    forward(services, request, DeleteTopicsResponse, error_response, context, respond)
+handle = forward
 
 
 def error_response(request: DeleteTopicsRequest, error: ApiError, version: int) -> DeleteTopicsResponse:

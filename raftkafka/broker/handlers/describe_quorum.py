@@ -6,16 +6,10 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError
-from raftkafka.broker.handlers.responder import Respond
-from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
-from raftkafka.broker.services import Services
 from raftkafka.protocol.messages.describe_quorum import DescribeQuorumRequest, DescribeQuorumResponse
 
-
-def handle(services: Services, request: DescribeQuorumRequest, context: RequestContext, respond: Respond) -> None:
-    """Forwards the request to the active controller."""
-    forward(services, request, DescribeQuorumResponse, error_response, context, respond)
+handle = forward
 
 
 def error_response(request: DescribeQuorumRequest, error: ApiError, version: int) -> DescribeQuorumResponse:

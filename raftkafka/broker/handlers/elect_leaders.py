@@ -7,16 +7,10 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError
-from raftkafka.broker.handlers.responder import Respond
-from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
-from raftkafka.broker.services import Services
 from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult
 
-
-def handle(services: Services, request: ElectLeadersRequest, context: RequestContext, respond: Respond) -> None:
-    """Forwards the request to the active controller."""
-    forward(services, request, ElectLeadersResponse, error_response, context, respond)
+handle = forward
 
 
 def error_response(request: ElectLeadersRequest, error: ApiError, version: int) -> ElectLeadersResponse:

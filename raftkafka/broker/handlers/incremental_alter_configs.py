@@ -41,7 +41,7 @@ def handle(services: Services, request: IncrementalAlterConfigsRequest, context:
         respond(completed(IncrementalAlterConfigsResponse()))
         return
     forwarded = IncrementalAlterConfigsRequest(resources=remaining, validate_only=request.validate_only)
-    forward(services, forwarded, IncrementalAlterConfigsResponse, error_response, context, respond, completed=completed)
+    forward(services, forwarded, context, respond, completed=completed)
 
 
 def error_response(request: IncrementalAlterConfigsRequest, error: ApiError, version: int) -> IncrementalAlterConfigsResponse:

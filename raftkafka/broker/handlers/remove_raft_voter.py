@@ -7,16 +7,10 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError
-from raftkafka.broker.handlers.responder import Respond
-from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
-from raftkafka.broker.services import Services
 from raftkafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest, RemoveRaftVoterResponse
 
-
-def handle(services: Services, request: RemoveRaftVoterRequest, context: RequestContext, respond: Respond) -> None:
-    """Forwards the request to the quorum leader."""
-    forward(services, request, RemoveRaftVoterResponse, error_response, context, respond)
+handle = forward
 
 
 def error_response(request: RemoveRaftVoterRequest, error: ApiError, version: int) -> RemoveRaftVoterResponse:

@@ -37,12 +37,12 @@ class Respond:
         "_close",
         "_connection",
         "_counts",
-        "_error_response",
         "_failures",
         "_header",
         "_request",
         "_schedule_flush",
         "_throttle_ms",
+        "error_response",
         "finish",
         "slot",
     )
@@ -65,7 +65,7 @@ class Respond:
         self._request = request
         self._header = header
         self._connection = connection
-        self._error_response = error_response
+        self.error_response = error_response
         self._throttle_ms = throttle_ms
         self._counts = counts
         self._failures = failures
@@ -90,7 +90,7 @@ class Respond:
 
     def send_error(self, error: ApiError) -> None:
         """Sends an error response."""
-        self(self._error_response(self._request, error, self._header.api_version))
+        self(self.error_response(self._request, error, self._header.api_version))
 
     def failed(self, error: Exception) -> None:
         """Reports an unexpected error. Responds with UNKNOWN_SERVER_ERROR if possible, and closes the connection otherwise."""
@@ -101,7 +101,7 @@ class Respond:
         if self.slot.buffers is not None:
             return  # the response was already sent
         with contextlib.suppress(Exception):  # most likely the same error again
-            response = self._error_response(self._request, failure, header.api_version)
+            response = self.error_response(self._request, failure, header.api_version)
             if _contains_error(response, failure.code, header.api_version):
                 self._send(response)
                 return

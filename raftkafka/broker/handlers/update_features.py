@@ -21,7 +21,7 @@ def handle(services: Services, request: UpdateFeaturesRequest, context: RequestC
     for update in request.feature_updates:
         if update.feature == KRAFT_VERSION and update.max_version_level != level:
             raise ApiError(ErrorCode.INVALID_UPDATE_VERSION, f"{KRAFT_VERSION} is {level} and is fixed when the cluster is formatted")
-    forward(services, request, UpdateFeaturesResponse, error_response, context, respond)
+    forward(services, request, context, respond)
 
 
 def error_response(request: UpdateFeaturesRequest, error: ApiError, version: int) -> UpdateFeaturesResponse:

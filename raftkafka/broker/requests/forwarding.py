@@ -6,12 +6,13 @@ from collections.abc import Callable
 from typing import Any
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.broker.handlers.responder import ErrorResponseBuilder, Respond
+from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.quorum.control_frames import ControlReply, Forward, ForwardReply
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.framing import read_message, write_message
+from raftkafka.protocol.registry import APIS
 
 NOT_REPEATABLE = frozenset(
     {ApiKey.CREATE_TOPICS, ApiKey.DELETE_TOPICS, ApiKey.CREATE_PARTITIONS, ApiKey.ADD_RAFT_VOTER, ApiKey.REMOVE_RAFT_VOTER}
@@ -22,8 +23,6 @@ NOT_REPEATABLE = frozenset(
 def forward(
     services: Services,
     request: Any,
-    response_class: type[Any],
-    error_response: ErrorResponseBuilder,
     context: RequestContext,
     respond: Respond,
     *,
@@ -46,7 +45,7 @@ def forward(
 
     def on_response(reply: ControlReply | None) -> None:
         if isinstance(reply, ForwardReply) and reply.error == ErrorCode.NONE:
-            response = read_message(response_class, version, reply.body)[0]
+            response = read_message(APIS[context.api_key].response, version, reply.body)[0]
             throttle_ms = getattr(response, "throttle_time_ms", 0)  # a response without this field is never throttled
             if throttle_ms:
                 services.muted.mute(context.connection, services.clock() + throttle_ms)
@@ -54,7 +53,7 @@ def forward(
             return
         code = reply.error if isinstance(reply, ForwardReply) else ErrorCode.REQUEST_TIMED_OUT
         outcome = "did not authorize" if code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED else "did not complete"
-        respond(completed(error_response(request, ApiError(code, f"the active controller {outcome} this request"), version)))
+        respond(completed(respond.error_response(request, ApiError(code, f"the active controller {outcome} this request"), version)))
 
     deadline_ms = context.now_ms + services.config.request_timeout_ms
     services.channel.request(message, respond.later(on_response), deadline_ms=deadline_ms, repeatable=context.api_key not in NOT_REPEATABLE)

@@ -9,7 +9,7 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.broker.config.alter_validation import check_change, merge, split_local_and_forwarded
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
-from raftkafka.broker.requests.forwarding import forward
+from raftkafka.broker.requests.forwarding import controller_error_response, forward
 from raftkafka.broker.services import Services
 from raftkafka.controller.admin.config_control import ConfigChange, Operation, resource_response
 from raftkafka.metadata.configs import ResourceType
@@ -37,6 +37,4 @@ def handle(services: Services, request: AlterConfigsRequest, context: RequestCon
     forward(services, forwarded, context, respond, completed=completed)
 
 
-def error_response(request: AlterConfigsRequest, error: ApiError, version: int) -> AlterConfigsResponse:
-    """Builds an error response."""
-    return AlterConfigsResponse(responses=[resource_response(resource, error) for resource in request.resources])
+error_response = controller_error_response

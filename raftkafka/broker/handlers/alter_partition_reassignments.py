@@ -6,16 +6,7 @@
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError
-from raftkafka.broker.requests.forwarding import forward
-from raftkafka.protocol.messages.alter_partition_reassignments import (
-    AlterPartitionReassignmentsRequest,
-    AlterPartitionReassignmentsResponse,
-)
+from raftkafka.broker.requests.forwarding import controller_error_response, forward
 
 handle = forward
-
-
-def error_response(request: AlterPartitionReassignmentsRequest, error: ApiError, version: int) -> AlterPartitionReassignmentsResponse:
-    """Builds an error response."""
-    return AlterPartitionReassignmentsResponse(error_code=error.code, error_message=error.message or None, responses=[])
+error_response = controller_error_response

@@ -6,13 +6,7 @@ The API is not advertised, because Kafka clients do not know it. `raftkafka bala
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError
-from raftkafka.broker.requests.forwarding import forward
-from raftkafka.protocol.messages.balance_cluster import BalanceClusterRequest, BalanceClusterResponse
+from raftkafka.broker.requests.forwarding import controller_error_response, forward
 
 handle = forward
-
-
-def error_response(request: BalanceClusterRequest, error: ApiError, version: int) -> BalanceClusterResponse:
-    """Builds an error response."""
-    return BalanceClusterResponse(error_code=error.code, error_message=error.message or None)
+error_response = controller_error_response

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.describe_acls import require_authorizer
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
-from raftkafka.broker.requests.forwarding import forward
+from raftkafka.broker.requests.forwarding import controller_error_response, forward
 from raftkafka.broker.services import Services
-from raftkafka.protocol.messages.create_acls import AclCreationResult, CreateAclsRequest, CreateAclsResponse
+from raftkafka.protocol.messages.create_acls import CreateAclsRequest
 
 
 def handle(services: Services, request: CreateAclsRequest, context: RequestContext, respond: Respond) -> None:
@@ -17,8 +16,4 @@ def handle(services: Services, request: CreateAclsRequest, context: RequestConte
     forward(services, request, context, respond)
 
 
-def error_response(request: CreateAclsRequest, error: ApiError, version: int) -> CreateAclsResponse:
-    """Builds a response with this error for every ACL."""
-    return CreateAclsResponse(
-        results=[AclCreationResult(error_code=error.code, error_message=error.message or None)] * len(request.creations)
-    )
+error_response = controller_error_response

@@ -2,18 +2,7 @@
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError
-from raftkafka.broker.requests.forwarding import forward
-from raftkafka.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopicResult
+from raftkafka.broker.requests.forwarding import controller_error_response, forward
 
 handle = forward
-
-
-def error_response(request: CreatePartitionsRequest, error: ApiError, version: int) -> CreatePartitionsResponse:
-    """Builds an error response."""
-    return CreatePartitionsResponse(
-        results=[
-            CreatePartitionsTopicResult(name=topic.name, error_code=error.code, error_message=error.message or None)
-            for topic in request.topics
-        ]
-    )
+error_response = controller_error_response

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.describe_acls import require_authorizer
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
-from raftkafka.broker.requests.forwarding import forward
+from raftkafka.broker.requests.forwarding import controller_error_response, forward
 from raftkafka.broker.services import Services
-from raftkafka.protocol.messages.delete_acls import DeleteAclsFilterResult, DeleteAclsRequest, DeleteAclsResponse
+from raftkafka.protocol.messages.delete_acls import DeleteAclsRequest
 
 
 def handle(services: Services, request: DeleteAclsRequest, context: RequestContext, respond: Respond) -> None:
@@ -17,7 +16,4 @@ def handle(services: Services, request: DeleteAclsRequest, context: RequestConte
     forward(services, request, context, respond)
 
 
-def error_response(request: DeleteAclsRequest, error: ApiError, version: int) -> DeleteAclsResponse:
-    """Builds a response with this error for every filter."""
-    rejected = DeleteAclsFilterResult(error_code=error.code, error_message=error.message or None)
-    return DeleteAclsResponse(filter_results=[rejected] * len(request.filters))
+error_response = controller_error_response

@@ -9,11 +9,10 @@ Not implemented: changing `listeners` on a running broker (the change is rejecte
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError
 from raftkafka.broker.config.alter_validation import change_log_levels, check_change, merge, split_local_and_forwarded
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
-from raftkafka.broker.requests.forwarding import forward
+from raftkafka.broker.requests.forwarding import controller_error_response, forward
 from raftkafka.broker.services import Services
 from raftkafka.controller.admin.config_control import ConfigChange, resource_response
 from raftkafka.metadata.configs import ResourceType
@@ -44,9 +43,7 @@ def handle(services: Services, request: IncrementalAlterConfigsRequest, context:
     forward(services, forwarded, context, respond, completed=completed)
 
 
-def error_response(request: IncrementalAlterConfigsRequest, error: ApiError, version: int) -> IncrementalAlterConfigsResponse:
-    """Builds an error response."""
-    return IncrementalAlterConfigsResponse(responses=[resource_response(resource, error) for resource in request.resources])
+error_response = controller_error_response
 
 
 def _handle_locally(services: Services, resource: AlterConfigsResource, *, validate_only: bool) -> bool:

@@ -9,10 +9,10 @@ from __future__ import annotations
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
-from raftkafka.broker.requests.forwarding import forward
+from raftkafka.broker.requests.forwarding import controller_error_response, forward
 from raftkafka.broker.services import Services
-from raftkafka.controller.admin.feature_control import KRAFT_VERSION, update_features_error
-from raftkafka.protocol.messages.update_features import UpdateFeaturesRequest, UpdateFeaturesResponse
+from raftkafka.controller.admin.feature_control import KRAFT_VERSION
+from raftkafka.protocol.messages.update_features import UpdateFeaturesRequest
 
 
 def handle(services: Services, request: UpdateFeaturesRequest, context: RequestContext, respond: Respond) -> None:
@@ -24,6 +24,4 @@ def handle(services: Services, request: UpdateFeaturesRequest, context: RequestC
     forward(services, request, context, respond)
 
 
-def error_response(request: UpdateFeaturesRequest, error: ApiError, version: int) -> UpdateFeaturesResponse:
-    """Builds an error response."""
-    return update_features_error(request, error.code, error.message or None)
+error_response = controller_error_response

@@ -10,6 +10,7 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.quorum.control_frames import ControlReply, Forward, ForwardReply
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
+from raftkafka.controller.requests import ControllerRequest, error_reply
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.framing import read_message, write_message
 from raftkafka.protocol.registry import APIS
@@ -57,3 +58,8 @@ def forward(
 
     deadline_ms = context.now_ms + services.config.request_timeout_ms
     services.channel.request(message, respond.later(on_response), deadline_ms=deadline_ms, repeatable=context.api_key not in NOT_REPEATABLE)
+
+
+def controller_error_response(request: ControllerRequest, error: ApiError, version: int) -> Any:
+    """Builds the same error response as the controller does when it rejects a whole request."""
+    return error_reply(request, error)

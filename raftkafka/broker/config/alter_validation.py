@@ -8,12 +8,10 @@ Sources: KIP-226, KIP-412; Apache Kafka's ConfigAdminManager. The error codes an
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
-from typing import Protocol, TypeVar
+from collections.abc import Mapping, Sequence
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.log_levels import LEVELS, LOGGERS, ROOT, LogLevels
-from raftkafka.base.repeated import repeated
 from raftkafka.broker.config.security_checks import NodeSecurity, dynamic_change_error, is_security_setting
 from raftkafka.broker.services import Services
 from raftkafka.controller.admin.config_control import ConfigChange, Operation, changed_configs
@@ -25,8 +23,6 @@ from raftkafka.security.tls import TlsError
 
 CORDONED_LOG_DIRS = "cordoned.log.dirs"
 LISTENER_KEYS = ("listeners", "listener.security.protocol.map")
-AnyResource = TypeVar("AnyResource", bound="Resource")
-AnyResult = TypeVar("AnyResult")
 _TYPES = frozenset(int(each) for each in ResourceType if each is not ResourceType.UNKNOWN)
 
 
@@ -39,45 +35,6 @@ def broker_layers(services: Services) -> BrokerLayers:
         cluster=configs.get(ResourceType.BROKER, CLUSTER_DEFAULT),
         static={"node.id": own_id, "broker.id": own_id, **services.config.static},
     )
-
-
-class Resource(Protocol):
-    """A config resource in an AlterConfigs or IncrementalAlterConfigs request."""
-
-    resource_type: int
-    resource_name: str
-
-
-def split_local_and_forwarded(
-    resources: Sequence[AnyResource],
-    decide: Callable[[AnyResource], AnyResult | None],
-    error_result: Callable[[AnyResource, ApiError], AnyResult],
-) -> tuple[list[AnyResult | None], list[AnyResource]]:
-    """Splits the resources of a request into those that this broker handles and those that it forwards to the controller.
-
-    Returns one result per resource, with None for each forwarded one, and the list of forwarded resources. `decide` returns a result,
-    returns None to forward the resource, or raises `ApiError`. Every occurrence of a duplicated resource is rejected.
-    """
-    names = [(resource.resource_type, resource.resource_name) for resource in resources]
-    named_twice = frozenset(repeated(names))
-    results: list[AnyResult | None] = []
-    remaining: list[AnyResource] = []
-    for resource, name in zip(resources, names, strict=True):
-        try:
-            if name in named_twice:
-                raise ApiError(ErrorCode.INVALID_REQUEST, "Each resource must appear at most once.")
-            results.append(decide(resource))
-            if results[-1] is None:
-                remaining.append(resource)
-        except ApiError as failure:
-            results.append(error_result(resource, failure))
-    return results, remaining
-
-
-def merge(results: Sequence[AnyResult | None], decided: Sequence[AnyResult]) -> list[AnyResult]:
-    """Returns the results in request order, with each None replaced by the controller's next result."""
-    rest = iter(decided)
-    return [next(rest) if each is None else each for each in results]
 
 
 def check_change(services: Services, resource_type: int, resource_name: str, changes: Sequence[ConfigChange]) -> None:

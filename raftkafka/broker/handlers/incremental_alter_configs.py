@@ -9,10 +9,11 @@ Not implemented: changing `listeners` on a running broker (the change is rejecte
 
 from __future__ import annotations
 
-from raftkafka.broker.config.alter_validation import change_log_levels, check_change, merge, split_local_and_forwarded
+from raftkafka.broker.config.alter_validation import change_log_levels, check_change
+from raftkafka.broker.handlers.alter_configs import decide_or_forward
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
-from raftkafka.broker.requests.forwarding import controller_error_response, forward
+from raftkafka.broker.requests.forwarding import controller_error_response
 from raftkafka.broker.services import Services
 from raftkafka.controller.admin.config_control import ConfigChange, resource_response
 from raftkafka.metadata.configs import ResourceType
@@ -20,7 +21,6 @@ from raftkafka.protocol.messages.alter_configs import AlterConfigsResourceRespon
 from raftkafka.protocol.messages.incremental_alter_configs import (
     AlterConfigsResource,
     IncrementalAlterConfigsRequest,
-    IncrementalAlterConfigsResponse,
 )
 
 
@@ -30,17 +30,7 @@ def handle(services: Services, request: IncrementalAlterConfigsRequest, context:
     def decide(resource: AlterConfigsResource) -> AlterConfigsResourceResponse | None:
         return resource_response(resource) if _handle_locally(services, resource, validate_only=request.validate_only) else None
 
-    local_results, remaining = split_local_and_forwarded(request.resources, decide, resource_response)
-
-    def completed(response: IncrementalAlterConfigsResponse) -> IncrementalAlterConfigsResponse:
-        merged = merge(local_results, response.responses)
-        return IncrementalAlterConfigsResponse(throttle_time_ms=response.throttle_time_ms, responses=merged)
-
-    if not remaining:
-        respond(completed(IncrementalAlterConfigsResponse()))
-        return
-    forwarded = IncrementalAlterConfigsRequest(resources=remaining, validate_only=request.validate_only)
-    forward(services, forwarded, context, respond, completed=completed)
+    decide_or_forward(services, request, context, respond, decide)
 
 
 error_response = controller_error_response

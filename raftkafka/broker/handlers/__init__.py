@@ -11,6 +11,7 @@ A module is imported at the first request for its API, so that a broker starts f
 
 from __future__ import annotations
 
+import functools
 import importlib
 from collections.abc import Callable, Mapping
 from typing import Any
@@ -112,13 +113,8 @@ class Handler:
     error_response: ErrorResponseBuilder
 
 
-_loaded: dict[int, Handler] = {}
-
-
+@functools.cache
 def handler(api_key: int) -> Handler:
     """Returns the handler of a supported API, and imports its module if necessary."""
-    found = _loaded.get(api_key)
-    if found is None:
-        module = importlib.import_module(f"{__name__}.{SUPPORTED_APIS.get(api_key) or CUSTOM_APIS[api_key]}")
-        found = _loaded[api_key] = Handler(module.handle, module.error_response)
-    return found
+    module = importlib.import_module(f"{__name__}.{SUPPORTED_APIS.get(api_key) or CUSTOM_APIS[api_key]}")
+    return Handler(module.handle, module.error_response)

@@ -13,6 +13,7 @@ Invariants
 
 from __future__ import annotations
 
+import functools
 import operator
 from collections.abc import Callable, Mapping
 from typing import Any, TypeVar
@@ -193,18 +194,9 @@ class _Shape:
     nested: Mapping[str, type[Any]]
 
 
-_SHAPES: dict[type[Any], _Shape] = {}
-"""The cached shape of each class. A heartbeat may hold a thousand values of one class."""
-
-
+@functools.cache
 def _shape(cls: type[Any]) -> _Shape:
-    shape = _SHAPES.get(cls)
-    if shape is None:
-        shape = _SHAPES[cls] = _make_shape(cls)
-    return shape
-
-
-def _make_shape(cls: type[Any]) -> _Shape:
+    """Returns the cached shape of a class. A heartbeat may hold a thousand values of one class."""
     names = tuple(field.name for field in attrs.fields(cls))
     take = operator.attrgetter(*names)
     items = take if len(names) > 1 else lambda value: (take(value),)

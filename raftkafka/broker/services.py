@@ -6,8 +6,9 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 
 import attrs
 
+from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
-from raftkafka.base.ids import NodeId, TopicId
+from raftkafka.base.ids import NodeId, PartitionKey, TopicId
 from raftkafka.base.log_levels import LogLevels
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.coordinators.marker_stamps import MarkerPositions
@@ -86,6 +87,13 @@ class Services:
     def image(self) -> MetadataImage:
         """The current metadata image."""
         return self.metadata.image
+
+    def partition_key(self, name: str, index: int) -> PartitionKey:
+        """Returns the key of a partition that a request names. Raises UNKNOWN_TOPIC_OR_PARTITION if it does not exist."""
+        topic = self.image.topics.by_name.get(name)
+        if topic is None or index not in topic.partitions:
+            raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"there is no partition {name}-{index}")
+        return PartitionKey(topic.topic_id, index)
 
     def count_partition_errors(self, api_key: int, results: Sequence[PartitionResult]) -> None:
         """Counts the partition errors of a Produce or Fetch response in the metrics."""

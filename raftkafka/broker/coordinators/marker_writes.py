@@ -20,7 +20,6 @@ from raftkafka.protocol.messages.write_txn_markers import (
     WritableTxnMarker,
     WritableTxnMarkerPartitionResult,
     WritableTxnMarkerResult,
-    WritableTxnMarkerTopic,
     WritableTxnMarkerTopicResult,
     WriteTxnMarkersRequest,
     WriteTxnMarkersResponse,
@@ -92,20 +91,13 @@ def _accepted_entries(
             continue
         for number, result in enumerate(results):
             try:
-                key = _partition_key(services, topic, result.partition_index)
+                key = services.partition_key(topic.name, result.partition_index)
                 if checks_stamp:
                     check_leadership(services.replicas.hosted.get(key), topic_id=topic.topic_id, leader_epoch=topic.leader_epochs[number])
             except ApiError as error:
                 result.error_code = error.code
             else:
                 yield topic.name, _entry(marker, key), result
-
-
-def _partition_key(services: Services, topic: WritableTxnMarkerTopic, index: int) -> PartitionKey:
-    image = services.image.topics.by_name.get(topic.name)
-    if image is None or index not in image.partitions:
-        raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-    return PartitionKey(image.topic_id, index)
 
 
 def _end_in_group(

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.base.ids import PartitionKey
+from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
@@ -42,11 +41,8 @@ def error_response(request: DescribeProducersRequest, error: ApiError, version: 
 
 
 def _producers(services: Services, name: str, index: int) -> list[ProducerState]:
-    topic = services.image.topics.by_name.get(name)
-    if topic is None:
+    if name not in services.image.topics.by_name:
         validate_topic_name(name)
-    if topic is None or index not in topic.partitions:
-        raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"there is no partition {name}-{index}")
     return [
         ProducerState(
             producer_id=producer.producer_id,
@@ -56,7 +52,7 @@ def _producers(services: Services, name: str, index: int) -> list[ProducerState]
             coordinator_epoch=producer.coordinator_epoch,
             current_txn_start_offset=-1 if producer.current_txn_first_offset is None else producer.current_txn_first_offset,
         )
-        for producer in services.replicas.describe_producers(PartitionKey(topic.topic_id, index))
+        for producer in services.replicas.describe_producers(services.partition_key(name, index))
     ]
 
 

@@ -14,8 +14,9 @@ Not implemented: tiered storage (timestamps -5 and -6 return no offset).
 
 from __future__ import annotations
 
+from collections import Counter
+
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.base.ids import PartitionKey
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
@@ -40,9 +41,7 @@ def handle(services: Services, request: ListOffsetsRequest, context: RequestCont
     """
     topics = []
     for topic in request.topics:
-        seen: dict[int, int] = {}
-        for partition in topic.partitions:
-            seen[partition.partition_index] = seen.get(partition.partition_index, 0) + 1
+        seen = Counter(partition.partition_index for partition in topic.partitions)
         results = []
         for partition in topic.partitions:
             try:
@@ -81,13 +80,11 @@ def _code_in(version: int, code: ErrorCode) -> ErrorCode:
 def _lookup(
     services: Services, name: str, partition: ListOffsetsPartition, request: ListOffsetsRequest, version: int
 ) -> ListOffsetsPartitionResponse:
-    topic = services.image.topics.by_name.get(name)
-    if topic is None or partition.partition_index not in topic.partitions:
-        raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"there is no partition {name}-{partition.partition_index}")
+    key = services.partition_key(name, partition.partition_index)
     if version < _FIRST_VERSION_OF.get(partition.timestamp, 1):
         raise ApiError(ErrorCode.UNSUPPORTED_VERSION, f"timestamp {partition.timestamp} is not supported in version {version}")
     found = services.replicas.list_offsets(
-        PartitionKey(topic.topic_id, partition.partition_index),
+        key,
         partition.timestamp,
         isolation_level=request.isolation_level,
         current_leader_epoch=partition.current_leader_epoch,

@@ -5,8 +5,7 @@ Consumers use it to detect that the log was truncated below their position. Foll
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.base.ids import PartitionKey
+from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
@@ -47,10 +46,8 @@ def error_response(request: OffsetForLeaderEpochRequest, error: ApiError, versio
 
 
 def _lookup(services: Services, name: str, requested: OffsetForLeaderPartition) -> EpochEndOffset:
-    topic = services.image.topics.by_name.get(name)
-    if topic is None or requested.partition not in topic.partitions:
-        raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"there is no partition {name}-{requested.partition}")
+    key = services.partition_key(name, requested.partition)
     epoch, end_offset = services.replicas.offset_for_leader_epoch(
-        PartitionKey(topic.topic_id, requested.partition), current_leader_epoch=requested.current_leader_epoch, epoch=requested.leader_epoch
+        key, current_leader_epoch=requested.current_leader_epoch, epoch=requested.leader_epoch
     )
     return EpochEndOffset(partition=requested.partition, leader_epoch=epoch, end_offset=end_offset)

@@ -2,12 +2,22 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 import attrs
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.broker.authorization.checks import AuthorizationRequest, AuthorizationResult, authorization_error, split
+from raftkafka.broker.authorization.checks import (
+    AuthorizationRequest,
+    AuthorizationResult,
+    any_of,
+    authorization_error,
+    require_each,
+    require_on_cluster,
+    split,
+)
 from raftkafka.broker.requests.requested_topics import normalize_topics
 from raftkafka.metadata.acls import AclResource, Operation
 from raftkafka.metadata.configs import ResourceType
@@ -77,15 +87,9 @@ def create_topics(incoming: AuthorizationRequest) -> AuthorizationResult:
 
 
 def delete_topics(incoming: AuthorizationRequest) -> AuthorizationResult:
-    client = incoming.client
-    if client.may_on_cluster(Operation.DELETE):
-        return AuthorizationResult(incoming.request)
-
-    def may(topic: Any) -> bool:
-        name = incoming.topic_name(topic)
-        return name is None or client.may(Operation.DELETE, AclResource.TOPIC, name)
-
-    return split(incoming.request, "topics" if incoming.version >= 6 else "topic_names", may, authorization_error(AclResource.TOPIC))
+    field = "topics" if incoming.version >= 6 else "topic_names"
+    check = any_of(require_on_cluster(Operation.DELETE), require_each(AclResource.TOPIC, Operation.DELETE, field))
+    return check(incoming)
 
 
 def init_producer_id(incoming: AuthorizationRequest) -> AuthorizationResult:
@@ -103,9 +107,7 @@ def add_partitions_to_txn(incoming: AuthorizationRequest) -> AuthorizationResult
     """Authorizes AddPartitionsToTxn. Only brokers send version 4 and later. In older versions, one denied topic fails the whole request."""
     client, request = incoming.client, incoming.request
     if incoming.version >= 4:
-        if not client.may_on_cluster(Operation.CLUSTER_ACTION):
-            raise authorization_error(AclResource.CLUSTER)
-        return AuthorizationResult(request)
+        return require_on_cluster(Operation.CLUSTER_ACTION)(incoming)
     if not client.may(Operation.WRITE, AclResource.TRANSACTIONAL_ID, request.v3_and_below_transactional_id):
         raise authorization_error(AclResource.TRANSACTIONAL_ID)
     outcome = split(
@@ -177,39 +179,26 @@ def offset_delete_topics(incoming: AuthorizationRequest) -> AuthorizationResult:
 
 def offset_fetch_groups(incoming: AuthorizationRequest) -> AuthorizationResult:
     """Requires DESCRIBE on each group and each listed topic. A request for all topics returns only those that the client may DESCRIBE."""
-    client, request = incoming.client, incoming.request
-
-    def may_describe_group(group_id: str) -> bool:
-        return client.may(Operation.DESCRIBE, AclResource.GROUP, group_id)
-
-    if incoming.version < 8:
-        if not may_describe_group(request.group_id):
-            raise authorization_error(AclResource.GROUP)
-        topics, denied = _allowed(incoming, request.topics)
-        response_types = (offset_fetch.OffsetFetchResponseTopic, offset_fetch.OffsetFetchResponsePartition)
-        return AuthorizationResult(
-            attrs.evolve(request, topics=topics), finish=lambda response: _finish_offsets(incoming, response, denied, response_types)
-        )
-    outcome = split(request, "groups", lambda group: may_describe_group(group.group_id), authorization_error(AclResource.GROUP))
-    if outcome.request is None:
-        return outcome
-    denied_of: dict[str, list[Any]] = {}
-    groups = []
-    for group in outcome.request.groups:
-        topics, denied_of[group.group_id] = _allowed(incoming, group.topics)
-        groups.append(attrs.evolve(group, topics=topics))
-    newer_types = (offset_fetch.OffsetFetchResponseTopics, offset_fetch.OffsetFetchResponsePartitions)
-
-    def finish(response: Any) -> None:
-        for group in response.groups:
-            _finish_offsets(incoming, group, denied_of.get(group.group_id, []), newer_types)
-
-    outcome.request, outcome.finish = attrs.evolve(outcome.request, groups=groups), finish
-    return outcome
+    if incoming.version >= 8:
+        topic_error = partial(_denied_offsets, offset_fetch.OffsetFetchResponseTopics, offset_fetch.OffsetFetchResponsePartitions)
+        return _offsets_of_groups(incoming, topic_error)
+    request = incoming.request
+    if not incoming.client.may(Operation.DESCRIBE, AclResource.GROUP, request.group_id):
+        raise authorization_error(AclResource.GROUP)
+    topics, denied = _allowed(incoming, request.topics)
+    topic_error = partial(_denied_offsets, offset_fetch.OffsetFetchResponseTopic, offset_fetch.OffsetFetchResponsePartition)
+    return AuthorizationResult(
+        attrs.evolve(request, topics=topics), finish=lambda response: _finish_offsets(incoming, response, denied, topic_error)
+    )
 
 
 def share_group_offsets(incoming: AuthorizationRequest) -> AuthorizationResult:
     """Authorizes DescribeShareGroupOffsets in the same way as OffsetFetch."""
+    return _offsets_of_groups(incoming, _denied_share_offsets)
+
+
+def _offsets_of_groups(incoming: AuthorizationRequest, topic_error: Callable[[Any], Any]) -> AuthorizationResult:
+    """Authorizes a request for the offsets of several groups. `topic_error` builds the result of a topic that is denied."""
     client = incoming.client
     outcome = split(
         incoming.request,
@@ -227,11 +216,18 @@ def share_group_offsets(incoming: AuthorizationRequest) -> AuthorizationResult:
 
     def finish(response: Any) -> None:
         for group in response.groups:
-            group.topics = [topic for topic in group.topics if _may_describe(incoming, topic)]
-            group.topics += map(_denied_share_offsets, denied_of.get(group.group_id, ()))
+            _finish_offsets(incoming, group, denied_of.get(group.group_id, []), topic_error)
 
     outcome.request, outcome.finish = attrs.evolve(outcome.request, groups=groups), finish
     return outcome
+
+
+def _denied_offsets(topic_type: Any, partition_type: Any, topic: Any) -> Any:
+    rejected = [
+        partition_type(partition_index=index, committed_offset=-1, metadata="", error_code=_DENIED) for index in topic.partition_indexes
+    ]
+    named = {"topic_id": topic.topic_id} if getattr(topic, "topic_id", None) else {}
+    return topic_type(name=topic.name, partitions=rejected, **named)
 
 
 def _denied_share_offsets(topic: Any) -> Any:
@@ -252,13 +248,7 @@ def _may_describe(incoming: AuthorizationRequest, topic: Any) -> bool:
     return name is None or incoming.client.may(Operation.DESCRIBE, AclResource.TOPIC, name)
 
 
-def _finish_offsets(incoming: AuthorizationRequest, response: Any, denied: list[Any], response_types: tuple[Any, Any]) -> None:
+def _finish_offsets(incoming: AuthorizationRequest, response: Any, denied: list[Any], topic_error: Callable[[Any], Any]) -> None:
     """Removes the topics that the client may not DESCRIBE from the response, and adds errors for those that the request listed."""
-    topic_type, partition_type = response_types
     response.topics = [topic for topic in response.topics if _may_describe(incoming, topic)]
-    for topic in denied:
-        rejected = [
-            partition_type(partition_index=index, committed_offset=-1, metadata="", error_code=_DENIED) for index in topic.partition_indexes
-        ]
-        named = {"topic_id": topic.topic_id} if getattr(topic, "topic_id", None) else {}
-        response.topics.append(topic_type(name=topic.name, partitions=rejected, **named))
+    response.topics += map(topic_error, denied)

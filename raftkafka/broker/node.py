@@ -42,7 +42,7 @@ from raftkafka.broker.membership.shutdown import Shutdown, Step
 from raftkafka.broker.metrics.request_counts import rounded
 from raftkafka.broker.network.authentication_state import SaslState
 from raftkafka.broker.network.connection import Connection
-from raftkafka.broker.quorum.control_frames import ControlMessage, ControlReply, ControlRequest, Forward, ForwardReply, RaftFrame
+from raftkafka.broker.quorum.control_frames import ControlMessage, ControlReply, ControlRequest, RaftFrame
 from raftkafka.broker.quorum.control_links import Received
 from raftkafka.broker.quorum.metadata_publisher import MetadataEffect, MetadataPublisher
 from raftkafka.broker.quota.muted_connections import MutedConnections
@@ -53,27 +53,12 @@ from raftkafka.broker.replicas.replica_bridge import ReplicaBridge
 from raftkafka.broker.requests.early_requests import EarlyRequests
 from raftkafka.broker.requests.held_requests import HeldRequests
 from raftkafka.coordinator.timers import Instant
-from raftkafka.metadata.control_messages import (
-    AllocateProducerIds,
-    AllocateProducerIdsReply,
-    AlterPartition,
-    AlterPartitionReply,
-    AssignReplicas,
-    AssignReplicasReply,
-    BrokerHeartbeat,
-    BrokerHeartbeatReply,
-    MetadataApplied,
-    RegisterBroker,
-    RegisterBrokerReply,
-)
+from raftkafka.metadata.control_messages import MetadataApplied
 from raftkafka.raft import effects as raft_effects
 from raftkafka.raft.lease import MIN_SLEEP_MS, host_woke
 from raftkafka.raft.rejoining import ADVICE as REJOINING_ADVICE
 from raftkafka.raft.voters import VoterSet
 from raftkafka.storage.directories.meta_properties import MetaProperties
-
-REQUESTS = (RegisterBroker, BrokerHeartbeat, AlterPartition, AllocateProducerIds, AssignReplicas, Forward)
-REPLIES = (RegisterBrokerReply, BrokerHeartbeatReply, AlterPartitionReply, AllocateProducerIdsReply, AssignReplicasReply, ForwardReply)
 
 SERVING = Step.SERVING
 """A module-level alias, because the node checks the step after every event and looking up an enum member on its class is slow."""
@@ -671,9 +656,9 @@ class BrokerNode:
         if received is None:
             return
         message = received.message
-        if isinstance(message, REQUESTS):
+        if isinstance(message, ControlRequest):
             self._serve(received.source, received.correlation_id, message, now_ms, received)
-        elif isinstance(message, REPLIES):
+        elif isinstance(message, ControlReply):
             self._components.channel.reply(received.correlation_id, message, now_ms)
         elif isinstance(message, MetadataApplied):
             self._metadata_applied(message, now_ms)

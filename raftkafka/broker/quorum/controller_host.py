@@ -25,7 +25,7 @@ from raftkafka.controller.decision import charge_nothing
 from raftkafka.controller.requests import error_reply
 from raftkafka.metadata.control_messages import BrokerHeartbeat
 from raftkafka.protocol.framing import read_message, write_message
-from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse
+from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest
 from raftkafka.protocol.messages.describe_quorum import (
     DescribeQuorumRequest,
     DescribeQuorumResponse,
@@ -35,8 +35,8 @@ from raftkafka.protocol.messages.describe_quorum import (
     ReplicaState,
     TopicData,
 )
-from raftkafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest, RemoveRaftVoterResponse
-from raftkafka.protocol.messages.update_raft_voter import UpdateRaftVoterRequest, UpdateRaftVoterResponse
+from raftkafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest
+from raftkafka.protocol.messages.update_raft_voter import UpdateRaftVoterRequest
 from raftkafka.protocol.registry import APIS
 from raftkafka.raft.driver import RaftDriver
 from raftkafka.raft.lease import quorum_silence_ms
@@ -121,7 +121,7 @@ class ControllerHost:
             return
         denied = [handler(forward.api_key).error_response(part, error, version) for part, error in allowed.rejected]
         if isinstance(request, AddRaftVoterRequest | RemoveRaftVoterRequest | UpdateRaftVoterRequest):
-            self._change_voters(request, version, reply, now_ms)
+            self._change_voters(request, api.response, version, reply, now_ms)
             return
         if isinstance(request, DescribeQuorumRequest):
             reply(ForwardReply(body=write_message(self._describe_quorum(request, now_ms, wall_offset_ms), version)))
@@ -165,20 +165,14 @@ class ControllerHost:
         client = Client(self._authorizer, forward.principal, forward.client_host)
         return authorize(client, forward.api_key, request, forward.api_version, self.controller.pending)
 
-    def _change_voters(self, request: VoterRequest, version: int, reply: Reply, now_ms: int) -> None:
+    def _change_voters(self, request: VoterRequest, response_class: type[Any], version: int, reply: Reply, now_ms: int) -> None:
         def done(error: ApiError | None) -> None:
             if error is not None and error.code == ErrorCode.NOT_CONTROLLER:
                 reply(ForwardReply(error=ErrorCode.NOT_CONTROLLER))
                 return
-            response: Any
-            code, text = (error.code, error.message) if error is not None else (ErrorCode.NONE, None)
-            match request:
-                case AddRaftVoterRequest():
-                    response = AddRaftVoterResponse(error_code=code, error_message=text)
-                case RemoveRaftVoterRequest():
-                    response = RemoveRaftVoterResponse(error_code=code, error_message=text)
-                case UpdateRaftVoterRequest():
-                    response = UpdateRaftVoterResponse(error_code=code)
+            response = response_class(error_code=ErrorCode.NONE if error is None else error.code)
+            if not isinstance(request, UpdateRaftVoterRequest):  # its response has no message
+                response.error_message = None if error is None else error.message
             reply(ForwardReply(body=write_message(response, version)))
 
         try:

@@ -27,9 +27,10 @@ from raftkafka.broker.quorum.control_frames import NODE, ControlReply, Forward, 
 from raftkafka.broker.quorum.controller_channel import ControllerChannel
 from raftkafka.protocol.framing import read_message, write_message
 from raftkafka.protocol.messages import add_raft_voter, update_raft_voter
-from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse
-from raftkafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest, RemoveRaftVoterResponse
-from raftkafka.protocol.messages.update_raft_voter import KRaftVersionFeature, UpdateRaftVoterRequest, UpdateRaftVoterResponse
+from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest
+from raftkafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest
+from raftkafka.protocol.messages.update_raft_voter import KRaftVersionFeature, UpdateRaftVoterRequest
+from raftkafka.protocol.registry import APIS
 from raftkafka.raft.driver import RaftDriver
 from raftkafka.raft.roles import Follower, Leader
 from raftkafka.raft.voters import Endpoint, Voter
@@ -43,12 +44,12 @@ CATCH_UP_TIMEOUT_MS = 5_000
 REPLY_TIMEOUT_MS = 15_000
 
 _Request = AddRaftVoterRequest | RemoveRaftVoterRequest | UpdateRaftVoterRequest
-_API: dict[type[_Request], tuple[int, int, type]] = {
-    AddRaftVoterRequest: (80, 1, AddRaftVoterResponse),
-    RemoveRaftVoterRequest: (81, 0, RemoveRaftVoterResponse),
-    UpdateRaftVoterRequest: (82, 0, UpdateRaftVoterResponse),
+_API: dict[type[_Request], tuple[int, int, str]] = {
+    AddRaftVoterRequest: (80, 1, "add-voter-requested"),
+    RemoveRaftVoterRequest: (81, 0, "remove-old-voter-requested"),
+    UpdateRaftVoterRequest: (82, 0, "update-voter-requested"),
 }
-"""The API key, version and response class of each request."""
+"""The API key, version and event kind of each request."""
 
 
 @attrs.frozen(kw_only=True)
@@ -151,16 +152,16 @@ class VoterAutoJoin:
         )
 
     def _send(self, request: _Request, now_ms: int) -> None:
-        api_key, version, response_class = _API[type(request)]
+        api_key, version, event_kind = _API[type(request)]
         self._in_flight = True
         self._due_ms = now_ms + RETRY_MS
-        self._emit(observed(_EVENT_KINDS[type(request)], leader=self._raft.state.leader_id))
+        self._emit(observed(event_kind, leader=self._raft.state.leader_id))
 
         def on_response(reply: ControlReply | None) -> None:
             self._in_flight = False
             if isinstance(reply, ForwardReply) and reply.error == ErrorCode.NONE:
                 response: Any
-                response, _ = read_message(response_class, version, reply.body)
+                response, _ = read_message(APIS[api_key].response, version, reply.body)
                 if response.error_code != ErrorCode.NONE:
                     self._emit(observed("voter-change-rejected", error=ErrorCode(response.error_code).name))
 
@@ -168,10 +169,3 @@ class VoterAutoJoin:
             api_key=api_key, api_version=version, client_id=None, client_host="", principal=NODE, body=write_message(request, version)
         )
         self._channel.request(forward, on_response, deadline_ms=now_ms + REPLY_TIMEOUT_MS)
-
-
-_EVENT_KINDS: dict[type[_Request], str] = {
-    AddRaftVoterRequest: "add-voter-requested",
-    RemoveRaftVoterRequest: "remove-old-voter-requested",
-    UpdateRaftVoterRequest: "update-voter-requested",
-}

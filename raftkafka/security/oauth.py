@@ -45,10 +45,6 @@ class TokenKeys:
     can_refresh: bool = False
     """Whether `wanted` leads to a fetch now. It stays true until that fetch has ended."""
 
-    def load(self, document: object) -> None:
-        """Replaces the keys with those of a JWKS; raises `ValueError`."""
-        self.by_id = public_keys(document)
-
 
 def public_keys(document: object) -> PublicKeys:
     """Returns the signature keys of a JWKS and skips all other entries. Raises `ValueError` if it has no usable key."""

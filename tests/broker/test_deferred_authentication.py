@@ -13,7 +13,7 @@ from raftkafka.broker.network.connection import Connection
 from raftkafka.protocol.framing import encode_request, encode_response, read_request_header
 from raftkafka.protocol.messages.sasl_authenticate import SaslAuthenticateRequest, SaslAuthenticateResponse
 from raftkafka.protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
-from raftkafka.security.oauth import TokenKeys
+from raftkafka.security.oauth import TokenKeys, public_keys
 from tests.broker.one_node import OneNode
 
 pytestmark = pytest.mark.slow
@@ -58,7 +58,7 @@ def test_a_valid_token_waits_for_the_first_keys() -> None:
     connection = send_token(node, "one")
     node.run(1_000)
     assert node.frames(connection) == []
-    keys.load(jwks("one"))
+    keys.by_id = public_keys(jwks("one"))
     node.run(100)
     assert node.frames(connection) == response(b"")
     assert connection.principal == "User:alice"
@@ -74,12 +74,12 @@ def test_without_keys_the_connection_is_closed_without_a_fatal_error() -> None:
 
 def test_token_with_an_unknown_key_waits_for_the_jwks_refresh() -> None:
     node, keys = oauth_node()
-    keys.load(jwks("old"))
+    keys.by_id = public_keys(jwks("old"))
     rotated, unknown = send_token(node, "new"), send_token(node, "never published")
     node.run(1_000)
     assert keys.wanted
     assert node.frames(rotated) == node.frames(unknown) == []
-    keys.load(jwks("new"))
+    keys.by_id = public_keys(jwks("new"))
     keys.can_refresh = False
     node.run(100)
     assert node.frames(rotated) == response(b"")
@@ -91,5 +91,5 @@ def test_unsigned_token_is_not_accepted_during_or_after_an_outage_of_the_issuer(
     during = send_token(node, "one", is_signed=False)
     node.run(MAX_DEFERRAL_MS + 100)
     assert node.frames(during) != response(b"") and during.principal != "User:alice"
-    keys.load(jwks("one"))
+    keys.by_id = public_keys(jwks("one"))
     assert node.frames(send_token(node, "one", is_signed=False)) == response(b'{"status":"invalid_token"}')

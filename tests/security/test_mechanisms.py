@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from raftkafka.security.exchange import AuthenticatedUser, AuthenticationError, ClientExchange, ServerExchange
 from raftkafka.security.jaas import JaasError, parse_jaas
-from raftkafka.security.oauth import OAuthClient, OAuthServer, TokenKeys, TokenRules
+from raftkafka.security.oauth import OAuthClient, OAuthServer, TokenKeys, TokenRules, public_keys
 from raftkafka.security.plain import PlainClient, PlainServer
 from raftkafka.security.scram import ScramClient, ScramCredential, ScramServer, credential_from, salted_password
 from raftkafka.security.scram_decoys import Decoys
@@ -137,7 +137,7 @@ class Issuer:
         self.key = ec.generate_private_key(ec.SECP256R1())
         self.keys = TokenKeys()
         public = json.loads(jwt.algorithms.ECAlgorithm.to_jwk(self.key.public_key()))
-        self.keys.load({"keys": [{**public, "kid": "one", "alg": "ES256", "use": "sig"}]})
+        self.keys.by_id = public_keys({"keys": [{**public, "kid": "one", "alg": "ES256", "use": "sig"}]})
 
     def token(self, *, kid: str = "one", key: Any = None, algorithm: str = "ES256", **claims: Any) -> str:
         defaults = {"sub": "alice", "iat": NOW_MS // 1000, "exp": NOW_MS // 1000 + 60, "iss": "us", "aud": "kafka"} | claims
@@ -189,7 +189,7 @@ def test_unsigned_jwt_is_rejected_and_unknown_key_requests_jwks_refresh() -> Non
 def test_a_key_without_alg_verifies_every_algorithm_of_its_type() -> None:
     issuer, key = Issuer(), rsa.generate_private_key(65537, 2048)
     public = json.loads(jwt.algorithms.RSAAlgorithm.to_jwk(key.public_key()))
-    issuer.keys.load({"keys": [{**public, "kid": "any"}, {**public, "kid": "fixed", "alg": "RS256"}]})
+    issuer.keys.by_id = public_keys({"keys": [{**public, "kid": "any"}, {**public, "kid": "fixed", "alg": "RS256"}]})
     for algorithm in ("RS512", "PS256"):
         assert authenticate(OAuthClient(issuer.token(kid="any", key=key, algorithm=algorithm)), OAuthServer(issuer.keys, TokenRules()))
         with pytest.raises(AuthenticationError, match="is not for"):
@@ -209,7 +209,7 @@ def test_unusable_entries_of_a_jwks_do_not_hide_its_usable_keys() -> None:
         {**other, "kid": "one", "use": "enc"},
         {**own, "kid": "one", "d": "a private member is never read"},
     ]
-    issuer.keys.load({"keys": entries})
+    issuer.keys.by_id = public_keys({"keys": entries})
     assert list(issuer.keys.by_id) == ["one"]
     assert authenticate(OAuthClient(issuer.token()), OAuthServer(issuer.keys, TokenRules()))
 

@@ -274,13 +274,8 @@ class MetadataPublisher:
 EMPTY_DELTA = MetadataDelta(changed_partitions={}, removed_topics={}, changed_brokers={}, changed_configs={})
 
 
-def full_delta(image: MetadataImage) -> MetadataDelta:
-    """Returns a delta that marks everything in an image as changed."""
-    return attrs.evolve(full_delta_without_partitions(image), changed_partitions={key: None for key, _ in image.topics.partitions()})
-
-
 def full_delta_without_partitions(image: MetadataImage) -> MetadataDelta:
-    """Returns the same delta as `full_delta` without the partitions, of which there may be very many."""
+    """Returns a delta that marks everything in an image as changed, except the partitions, of which there may be very many."""
     return MetadataDelta(
         changed_partitions={},
         removed_topics={},
@@ -292,9 +287,8 @@ def full_delta_without_partitions(image: MetadataImage) -> MetadataDelta:
 
 def snapshot_delta(before: MetadataImage, after: MetadataImage) -> MetadataDelta:
     """Returns the delta between two images when the second was loaded from a snapshot."""
-    whole = full_delta(after)
     return MetadataDelta(
-        changed_partitions=whole.changed_partitions,
+        changed_partitions={key: None for key, _ in after.topics.partitions()},
         removed_topics={topic_id: topic for topic_id, topic in before.topics.by_id.items() if topic_id not in after.topics.by_id},
         changed_brokers=dict.fromkeys((*before.brokers, *after.brokers)),
         changed_configs=dict.fromkeys((*before.configs.by_resource, *after.configs.by_resource)),

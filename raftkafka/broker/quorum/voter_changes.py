@@ -29,14 +29,11 @@ MAX_WAITING = 100
 ANY_DIRECTORY = bytes(16)
 
 _CODES = {
-    VoterChangeError.CHANGE_IN_PROGRESS: ErrorCode.REQUEST_TIMED_OUT,
-    VoterChangeError.EPOCH_NOT_COMMITTED: ErrorCode.REQUEST_TIMED_OUT,
-    VoterChangeError.NOT_CAUGHT_UP: ErrorCode.REQUEST_TIMED_OUT,
-    VoterChangeError.NO_MAJORITY_LEFT: ErrorCode.REQUEST_TIMED_OUT,
     VoterChangeError.DUPLICATE_VOTER: ErrorCode.DUPLICATE_VOTER,
     VoterChangeError.VOTER_NOT_FOUND: ErrorCode.VOTER_NOT_FOUND,
     VoterChangeError.LAST_VOTER: ErrorCode.INVALID_REQUEST,
 }
+"""The error codes of the rejections that cannot be retried."""
 
 VoterRequest = AddRaftVoterRequest | RemoveRaftVoterRequest | UpdateRaftVoterRequest
 Done = Callable[[ApiError | None], None]

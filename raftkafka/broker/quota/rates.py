@@ -72,12 +72,12 @@ class SampledRate:
 class TokenBucket:
     """A token bucket that refills at the rate of a quota."""
 
-    __slots__ = ("_filled_ms", "_tokens", "_window_s", "used_ms")
+    __slots__ = ("_filled_ms", "_tokens", "_window_s")
 
     def __init__(self, *, window_count: int, window_ms: int, quota: float, now_ms: int) -> None:
         self._window_s = window_count * window_ms / MS_PER_SECOND
         self._tokens = quota * self._window_s
-        self._filled_ms = self.used_ms = now_ms
+        self._filled_ms = now_ms
 
     def wait_ms(self, quota: float, now_ms: int) -> int:
         """Returns the time until the bucket is no longer overdrawn, or 0 if it is not overdrawn."""
@@ -87,7 +87,6 @@ class TokenBucket:
     def take(self, count: float, quota: float, now_ms: int) -> None:
         """Removes `count` tokens, even if that overdraws the bucket."""
         self._fill(quota, now_ms)
-        self.used_ms = now_ms
         self._tokens -= count
 
     def _fill(self, quota: float, now_ms: int) -> None:

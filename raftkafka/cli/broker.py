@@ -56,8 +56,7 @@ def run_broker_command(arguments: Sequence[str]) -> int:
     try:
         config = load_config(path, overrides=overrides, environ=os.environ)
     except ConfigError as error:
-        for problem in error.problems:
-            print(problem, file=sys.stderr)
+        print(error, file=sys.stderr)
         return 1
     if lab_files:
         from raftkafka.teaching.labs.real_nodes import with_solutions

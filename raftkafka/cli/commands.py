@@ -157,8 +157,7 @@ def config_check(path: str, overrides: tuple[str, ...]) -> None:
     try:
         config = load_config(path, overrides=overrides, environ=os.environ)
     except ConfigError as error:
-        for problem in error.problems:
-            click.echo(problem, err=True)
+        click.echo(str(error), err=True)
         sys.exit(1)
     for notice in config.notices:
         click.echo(notice, err=True)

@@ -20,6 +20,8 @@ from typing import Any
 
 import attrs
 
+from raftkafka.base.patterns import InvalidPattern, compile_re2
+
 Ranges = list[tuple[int, int]]
 """Sorted, disjoint and inclusive ranges of code points."""
 
@@ -55,17 +57,13 @@ class JavaRegex:
 
 def compile_java_regex(source: str) -> JavaRegex:
     """Compiles an expression. Raises `RegexError`."""
-    import re2
-
     quoted = re.sub(r"\\Q(.*?)(?:\\E|\Z)|\\.", _without_quoting, source, flags=re.DOTALL)
     translator = _Translator(quoted)
-    options = re2.Options()
-    options.log_errors = False
     try:
         parts = translator.translate()
         try:
-            pattern = re2.compile("".join(r"\z" if part == r"\Z" else part for part in parts), options)
-        except re2.error:
+            pattern = compile_re2("".join(r"\z" if part == r"\Z" else part for part in parts))
+        except InvalidPattern:
             pattern = re.compile("".join(parts))
     except re.error as error:
         raise RegexError(error.msg) from None

@@ -5,12 +5,9 @@ Source: kafka-storage of Apache Kafka 4.3.1. The error messages for `--initial-c
 
 from __future__ import annotations
 
-import base64
-import binascii
-
 import attrs
 
-from raftkafka.base.ids import DirectoryId, NodeId
+from raftkafka.base.ids import DirectoryId, NodeId, id_from_text
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.raft.voters import Endpoint, Voter, VoterSet
 
@@ -92,9 +89,6 @@ def _host(text: str) -> tuple[str, str]:
 
 def _directory_id(text: str) -> bytes:
     try:
-        decoded = base64.b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
-    except (binascii.Error, ValueError):
-        decoded = b""
-    if len(decoded) != 16:
-        raise InvalidVoters("Failed to parse directory ID in dynamic voter string.")
-    return decoded
+        return id_from_text(text)
+    except ValueError:
+        raise InvalidVoters("Failed to parse directory ID in dynamic voter string.") from None

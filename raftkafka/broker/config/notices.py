@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import combinations
 
 from raftkafka.broker.config.properties import PropertyEntry
@@ -41,11 +41,11 @@ def controller_key_notices(keys: Iterable[str]) -> list[str]:
     return [f"{limit}: {', '.join(names)}" for limit, names in grouped.items() if names]
 
 
-def no_effect_notices(keys: Iterable[str]) -> list[str]:
+def no_effect_notices(keys: Iterable[str], reason_of: Callable[[str], str | None] = ignored_reason) -> list[str]:
     """Returns one notice per reason. Each lists the keys that are set but ignored for that reason."""
     grouped: dict[str, list[str]] = {}
     for key in sorted(keys):
-        if reason := ignored_reason(key):
+        if reason := reason_of(key):
             grouped.setdefault(reason, []).append(key)
     return [f"accepted but ignored, because {reason}: {', '.join(names)}" for reason, names in grouped.items()]
 

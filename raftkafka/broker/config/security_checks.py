@@ -16,6 +16,7 @@ from collections.abc import Mapping
 import attrs
 
 from raftkafka.broker.config.broker_config import EFFECTIVE_KEYS
+from raftkafka.broker.config.notices import no_effect_notices
 from raftkafka.config.ignored import ignored_reason
 from raftkafka.metadata.config_defs import BROKER_DEFS, InvalidValue, nearest_names, parse_value
 from raftkafka.security.authorizer import ALLOW_KEY, AUTHORIZER_KEY, STANDARD_AUTHORIZER, SUPER_USERS_KEY
@@ -148,11 +149,7 @@ def scope_error(key: str, node: NodeSecurity) -> str | None:
 
 def unused_notices(node: NodeSecurity) -> list[str]:
     """Returns notices about the accepted settings that have no effect on this node."""
-    grouped: dict[str, list[str]] = {}
-    for key in sorted(node.keys):
-        if reason := _unused_reason(key, node):
-            grouped.setdefault(reason, []).append(key)
-    notices = [f"accepted but ignored, because {reason}: {', '.join(keys)}" for reason, keys in grouped.items()]
+    notices = no_effect_notices(node.keys, lambda key: _unused_reason(key, node))
     if node.keys.get(ALLOW_KEY, "").lower() not in ("", "true", "false"):
         notices.append(f"{ALLOW_KEY} is neither true nor false, and counts as false.")
     return notices + [

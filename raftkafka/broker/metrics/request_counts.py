@@ -15,11 +15,14 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from functools import cache
-from typing import Any, Protocol
+from typing import Any
 
 from raftkafka.broker.network.connection import Connection
+from raftkafka.protocol.fetch_response_codec import FetchPartitionResult
 from raftkafka.protocol.primitives import CachedArray
+from raftkafka.protocol.produce_codec import ProducePartitionResult
 from raftkafka.protocol.schema import Array, field_specs
+from raftkafka.replication.values import FetchReply
 
 FOLLOWERS_FETCH = -1
 """A pseudo API key for the Fetch requests of followers."""
@@ -33,21 +36,8 @@ Counted = tuple[int, ...]
 """The key of a counter: an API key followed by a few other numbers."""
 
 
-class HasErrorCode(Protocol):
-    """A response, or a part of a response, that has an error code."""
-
-    @property
-    def error_code(self) -> int: ...
-
-
-class PartitionResult(HasErrorCode, Protocol):
-    """The result of one partition in a Produce or Fetch response. It has a topic name or a topic id, depending on the version."""
-
-    @property
-    def topic(self) -> str | None: ...
-
-    @property
-    def topic_id(self) -> bytes | None: ...
+PartitionResult = ProducePartitionResult | FetchPartitionResult
+"""The result of one partition in a Produce or Fetch response. It has a topic name or a topic id, depending on the version."""
 
 
 class RequestCounts:
@@ -86,7 +76,7 @@ class RequestCounts:
                 counts[FOLLOWERS_FETCH if connection.is_follower else slot.api_key, waited_ms, worked_ms] += 1
             connection.completed.clear()
 
-    def refused(self, api_key: int, results: Iterable[HasErrorCode]) -> None:
+    def refused(self, api_key: int, results: Iterable[PartitionResult | FetchReply]) -> None:
         """Counts a Produce or Fetch response with these failed results."""
         self.responses_with_errors[api_key] += 1
         for result in results:

@@ -3,21 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Protocol
 
 from raftkafka.base.ids import NO_NODE, NodeId
+from raftkafka.broker.metrics.request_counts import PartitionResult
 from raftkafka.broker.services import Services
 from raftkafka.protocol.hot_path import NodeEndpoint
 
 
-class HasLeaderHint(Protocol):
-    """The result of one partition in a Produce or Fetch response."""
-
-    @property
-    def current_leader(self) -> tuple[int, int] | None: ...
-
-
-def node_endpoints(services: Services, results: Iterable[HasLeaderHint], listener: str) -> list[NodeEndpoint]:
+def node_endpoints(services: Services, results: Iterable[PartitionResult], listener: str) -> list[NodeEndpoint]:
     """Returns the endpoint, on the client's listener, of every leader that a result names."""
     endpoints: dict[int, NodeEndpoint] = {}
     for result in results:

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 
 from raftkafka.base.ids import PartitionKey
 from raftkafka.broker.components import Components
-from raftkafka.broker.metrics.text import Chunks, Sample, gauge, gauges
+from raftkafka.broker.metrics.text import Chunks, Sample, average_and_maximum, gauge, gauges
 from raftkafka.group.classic_group import ClassicGroupState
 
 GROUP_STATES = (
@@ -59,24 +59,17 @@ def group_page(components: Components, now_ms: int) -> Chunks:
     yield from load_times("server_group_coordinator_metrics", components.groups.load_times_ms)
     yield from load_times("server_transaction_coordinator_metrics", components.transactions.load_times_ms)
     events = components.counts.events
-    counts = {
-        "offset_commit": components.groups.committed_offsets,
-        "offset_expiration": events.expired_offsets,
-        "group_completed_rebalance": events.counts["group-stable"],
-        "consumer_group_rebalance": events.counts["group-assigned"],
-        "share_group_rebalance": events.counts["share-group-assigned"],
-    }
-    texts = {
-        "offset_commit": "Offsets committed",
-        "offset_expiration": "Offsets expired",
-        "group_completed_rebalance": "Completed classic group rebalances",
-        "consumer_group_rebalance": "New assignments of consumer groups",
-        "share_group_rebalance": "New assignments of share groups",
-    }
-    history = components.counts.history.growth("groups", counts, started_ms=components.counts.started_ms, now_ms=now_ms)
-    for name, count in counts.items():
-        yield from gauge(f"server_group_coordinator_metrics_{name}_rate", f"{texts[name]} per second, recently.", history.per_second(name))
-        yield from gauge(f"server_group_coordinator_metrics_{name}_count", f"{texts[name]} since startup.", count)
+    totals = (
+        ("offset_commit", "Offsets committed", components.groups.committed_offsets),
+        ("offset_expiration", "Offsets expired", events.expired_offsets),
+        ("group_completed_rebalance", "Completed classic group rebalances", events.counts["group-stable"]),
+        ("consumer_group_rebalance", "New assignments of consumer groups", events.counts["group-assigned"]),
+        ("share_group_rebalance", "New assignments of share groups", events.counts["share-group-assigned"]),
+    )
+    history = components.counts.growth("groups", {name: count for name, _, count in totals}, now_ms)
+    for name, text, count in totals:
+        yield from gauge(f"{prefix}_{name}_rate", f"{text} per second, recently.", history.per_second(name))
+        yield from gauge(f"{prefix}_{name}_count", f"{text} since startup.", count)
 
 
 def _by(label: str, counts: Mapping[str, int]) -> Iterator[Sample]:
@@ -85,7 +78,4 @@ def _by(label: str, counts: Mapping[str, int]) -> Iterator[Sample]:
 
 def load_times(prefix: str, times_ms: Mapping[int, int]) -> Chunks:
     """Yields a coordinator's partition load times. Loads are rare, so they cover the time since startup. They are NaN before the first."""
-    average = sum(ms * count for ms, count in times_ms.items()) / sum(times_ms.values()) if times_ms else float("nan")
-    text = "Time in ms to load a partition of the coordinator's topic"
-    yield from gauge(f"{prefix}_partition_load_time_avg", f"{text}: average.", average)
-    yield from gauge(f"{prefix}_partition_load_time_max", f"{text}: maximum.", max(times_ms, default=float("nan")))
+    return average_and_maximum(f"{prefix}_partition_load_time", "Time in ms to load a partition of the coordinator's topic", times_ms)

@@ -10,7 +10,7 @@ def log_page(components: Components, now_ms: int) -> Chunks:
     failed = sum(directory.offline_reason is not None for directory in components.logs.placement.directories)
     yield from gauge("log_logmanager_offlinelogdirectorycount", "Log directories that have failed.", failed)
     counts = components.counts
-    recent = counts.history.growth("flushes", counts.flushes, started_ms=counts.started_ms, now_ms=now_ms).counts
+    recent = counts.growth("flushes", counts.flushes, now_ms).counts
     text = "Recent log fsync time in ms."
     yield from histogram("log_logflushstats_logflushrateandtimems", text, {"": recent} if recent else {}, {"": counts.flushes.total()})
     yield from _cleaner(components)

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 
 import attrs
 
 from raftkafka.broker.metrics.commit_times import CommitTimes
-from raftkafka.broker.metrics.counter_history import CounterHistory
+from raftkafka.broker.metrics.counter_history import CounterHistory, Growth, Key
 from raftkafka.broker.metrics.events import NodeEvents
 
 
@@ -35,3 +35,7 @@ class NodeCounts:
 
     def __attrs_post_init__(self) -> None:
         self.events = NodeEvents(self.clock)
+
+    def growth(self, name: str, counts: Mapping[Key, int], now_ms: int) -> Growth[Key]:
+        """Returns the recent increase of counters that were zero when the node started."""
+        return self.history.growth(name, counts, started_ms=self.started_ms, now_ms=now_ms)

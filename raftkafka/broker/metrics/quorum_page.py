@@ -7,12 +7,10 @@ heartbeat interval.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from itertools import islice
 
 from raftkafka.broker.components import Components
-from raftkafka.broker.metrics.counter_history import Growth, Key
-from raftkafka.broker.metrics.text import Chunks, counter, family, gauge, histogram
+from raftkafka.broker.metrics.text import Chunks, average_and_maximum, counter, family, gauge, histogram
 from raftkafka.raft.roles import Follower, Leader
 from raftkafka.raft.status import role_name
 
@@ -63,11 +61,9 @@ def _raft(components: Components, now_ms: int, prefix: str) -> Chunks:
             components.counts.events.elections,
         ),
     ):
-        times = _growth(components, f"{prefix}{name}", counts, now_ms).counts
-        average = sum(ms * count for ms, count in times.items()) / sum(times.values()) if times else float("nan")
-        yield from gauge(f"{prefix}_{name}_avg", f"{text}: average.", average)
-        yield from gauge(f"{prefix}_{name}_max", f"{text}: maximum.", max(times, default=float("nan")))
-    entries = _growth(components, f"{prefix}entries", {"led": commits.led_count, "followed": commits.followed_count}, now_ms)
+        times = components.counts.growth(f"{prefix}{name}", counts, now_ms).counts
+        yield from average_and_maximum(f"{prefix}_{name}", text, times)
+    entries = components.counts.growth(f"{prefix}entries", {"led": commits.led_count, "followed": commits.followed_count}, now_ms)
     yield from gauge(
         f"{prefix}_append_records_rate", "Metadata entries per second that this node committed as the leader.", entries.per_second("led")
     )
@@ -76,10 +72,6 @@ def _raft(components: Components, now_ms: int, prefix: str) -> Chunks:
         "Metadata entries per second that were committed while this node followed.",
         entries.per_second("followed"),
     )
-
-
-def _growth(components: Components, name: str, counts: Mapping[Key, int], now_ms: int) -> Growth[Key]:
-    return components.counts.history.growth(name, counts, started_ms=components.counts.started_ms, now_ms=now_ms)
 
 
 def _id(node_id: int | None) -> int:
@@ -145,5 +137,5 @@ def controller_page(components: Components, now_ms: int) -> Chunks:
             components.counts.controller_processing_times,
         ),
     ):
-        recent = components.counts.history.growth(name, times, started_ms=components.counts.started_ms, now_ms=now_ms).counts
+        recent = components.counts.growth(name, times, now_ms).counts
         yield from histogram(f"controller_controllereventmanager_{name}", text, {"": recent}, {"": times.total()})

@@ -135,7 +135,7 @@ def _fetchers(components: Components, rows: list[ReplicaRow], now_ms: int) -> Ch
     label = '{clientId="Replica"}'
     followed = [row for row in rows if not row.leads and row.leader_id >= 0]
     sent = {str(fetcher.leader_id): fetcher.request_count for fetcher in fetchers}
-    history = components.counts.history.growth("fetchers", sent, started_ms=components.counts.started_ms, now_ms=now_ms)
+    history = components.counts.growth("fetchers", sent, now_ms)
     lag = max((row.lag for row in followed), default=0)
     yield from gauge(f"{prefix}_maxlag", "Largest lag of a follower replica on this broker, in records.", lag, label)
     rate = min(map(history.per_second, sent), default=0.0)

@@ -83,11 +83,9 @@ def request_times_page(components: Components, now_ms: int, wanted: Collection[s
     if is_wanted("errors"):
         yield from counter(f"{PREFIX}_errors", "Error codes in responses; NONE counts responses without errors.", _errors(components))
     requests = components.services.requests
-    history = components.counts.history
-    started_ms = components.counts.started_ms
 
     def recent_growth(name: str, counts: Mapping[Counted, int]) -> Mapping[Counted, int]:
-        return history.growth(name, counts, started_ms=started_ms, now_ms=now_ms).counts
+        return components.counts.growth(name, counts, now_ms).counts
 
     completed, totals = recent_growth("completed", requests.completed), _totals(requests.completed)
     yield ""

@@ -9,7 +9,7 @@ from raftkafka.base.ids import TopicId
 from raftkafka.broker.components import Components
 from raftkafka.broker.metrics.group_page import load_times
 from raftkafka.broker.metrics.replica_counts import EXPECTED_FETCH_ERRORS
-from raftkafka.broker.metrics.text import Chunks, Sample, counter, escaped, gauge, gauges, histogram
+from raftkafka.broker.metrics.text import Chunks, Sample, average_and_maximum, counter, escaped, gauge, gauges, histogram
 from raftkafka.metadata.topics import TopicImage
 from raftkafka.share.counts import ShareCounts
 from raftkafka.share.led_partition import LedPartition
@@ -80,12 +80,9 @@ def _labels(led: Iterable[LedPartition], components: Components) -> Iterator[str
 def _coordinator(components: Components, times_ms: Mapping[int, int], now_ms: int) -> Chunks:
     """Yields the rate and the latency of the share coordinator's writes."""
     prefix = "server_share_coordinator_metrics"
-    history = components.counts.history.growth("share states", times_ms, started_ms=components.counts.started_ms, now_ms=now_ms)
+    history = components.counts.growth("share states", times_ms, now_ms)
     count = sum(history.counts.values())
     rate = 1000 * count / history.span_ms if history.span_ms else 0.0
     yield from gauge(f"{prefix}_write_rate", "Share state writes per second, recently.", rate)
     yield from counter(f"{prefix}_write", "Share state writes.", [("", sum(times_ms.values()))])
-    average = sum(ms * times for ms, times in history.counts.items()) / count if count else float("nan")
-    yield from gauge(f"{prefix}_write_latency_avg", "Recent commit latency of share state writes in ms: average.", average)
-    longest = max(history.counts, default=float("nan"))
-    yield from gauge(f"{prefix}_write_latency_max", "Recent commit latency of share state writes in ms: maximum.", longest)
+    yield from average_and_maximum(f"{prefix}_write_latency", "Recent commit latency of share state writes in ms", history.counts)

@@ -48,6 +48,13 @@ def counter(name: str, text: str, samples: Iterable[Sample]) -> Chunks:
     return family(f"kafka_{name}_total", "counter", text, samples)
 
 
+def average_and_maximum(name: str, text: str, counts: Mapping[int, int]) -> Chunks:
+    """Yields two gauges for the counted values. Both are NaN if there are none."""
+    average = sum(value * count for value, count in counts.items()) / sum(counts.values()) if counts else float("nan")
+    yield from gauge(f"{name}_avg", f"{text}: average.", average)
+    yield from gauge(f"{name}_max", f"{text}: maximum.", max(counts, default=float("nan")))
+
+
 def histogram(name: str, text: str, recent: Mapping[str, Mapping[int, int]], totals: Mapping[str, int]) -> Chunks:
     """Yields two metric families: the quantiles of recent samples, and the number of samples since startup.
 

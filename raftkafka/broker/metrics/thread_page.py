@@ -22,7 +22,7 @@ def thread_page(components: Components, now_ms: int) -> Chunks:
     timer = components.services.request_timer
     if timer is None:
         return
-    busy = components.counts.history.growth("thread", {"": timer()}, started_ms=components.counts.started_ms, now_ms=now_ms)
+    busy = components.counts.growth("thread", {"": timer()}, now_ms)
     idle = min(1.0, max(0.0, 1 - busy.counts.get("", 0) / NS_PER_MS / max(1, busy.span_ms)))
     for name in (
         *NODE_IDLE_METRICS,

@@ -201,6 +201,15 @@ class PosixDisk:
         if self._failing and self._fails(path):
             raise DiskError(path, "input/output error (injected fault)")
 
+    @contextlib.contextmanager
+    def _accessing(self, path: str) -> Iterator[str]:
+        """Yields the absolute path. Raises `DiskError` for an injected failure, and in place of an `OSError` from the block."""
+        self.raise_if_failed(path)
+        try:
+            yield self.absolute(path)
+        except OSError as error:
+            raise _disk_error(path, error) from error
+
     def _fails(self, path: str) -> bool:
         absolute = self.absolute(path)
         return any(absolute == directory or absolute.startswith(f"{directory}/") for directory in self._failing)
@@ -217,22 +226,15 @@ class PosixDisk:
         return file
 
     def map_words(self, path: str) -> MappedWords:
-        self.raise_if_failed(path)
-        try:
-            with open(self.absolute(path), "r+b") as file:
-                return memoryview(mmap.mmap(file.fileno(), 0)).cast("Q")
-        except OSError as error:
-            raise _disk_error(path, error) from error
+        with self._accessing(path) as absolute, open(absolute, "r+b") as file:
+            return memoryview(mmap.mmap(file.fileno(), 0)).cast("Q")
 
     def exists(self, path: str) -> bool:
         return os.path.lexists(self.absolute(path)) and not (self._failing and self._fails(path))
 
     def stamp(self, path: str) -> FileStamp:
-        self.raise_if_failed(path)
-        try:
-            found = os.stat(self.absolute(path))
-        except OSError as error:
-            raise _disk_error(path, error) from error
+        with self._accessing(path) as absolute:
+            found = os.stat(absolute)
         return FileStamp(inode=found.st_ino, change_time_ns=found.st_ctime_ns)
 
     def list_dir(self, path: str) -> list[str]:
@@ -263,12 +265,8 @@ class PosixDisk:
         self._entry_changed(path)
 
     def read_file(self, path: str) -> bytes:
-        self.raise_if_failed(path)
-        try:
-            with open(self.absolute(path), "rb") as file:
-                return file.read()
-        except OSError as error:
-            raise _disk_error(path, error) from error
+        with self._accessing(path) as absolute, open(absolute, "rb") as file:
+            return file.read()
 
     def replace_file(self, path: str, data: bytes) -> None:
         self.persist(Persist(0, writes=(FileWrite(path, data),)))
@@ -277,15 +275,12 @@ class PosixDisk:
         self.persist(Persist(0, syncs=(path,)))
 
     def rename(self, path: str, new_path: str) -> None:
-        self.raise_if_failed(path)
-        self.raise_if_failed(new_path)
-        try:
-            os.replace(self.absolute(path), self.absolute(new_path))
-        except OSError as error:
-            raise _disk_error(path, error) from error
+        with self._accessing(path) as absolute:
+            self.raise_if_failed(new_path)
+            os.replace(absolute, self.absolute(new_path))
         self._entry_changed(path)
         self._entry_changed(new_path)
-        self._directories_renamed(self.absolute(path), self.absolute(new_path))
+        self._directories_renamed(absolute, self.absolute(new_path))
         self._rename_open_files(path, new_path)
 
     def delete(self, path: str) -> None:
@@ -305,11 +300,8 @@ class PosixDisk:
         self._entry_changed(path)
 
     def space(self, path: str) -> tuple[int, int]:
-        self.raise_if_failed(path)
-        try:
-            found = os.statvfs(self.absolute(path))
-        except OSError as error:
-            raise _disk_error(path, error) from error
+        with self._accessing(path) as absolute:
+            found = os.statvfs(absolute)
         return found.f_blocks * found.f_frsize, found.f_bavail * found.f_frsize if self._free_bytes is None else self._free_bytes
 
     def persist(self, persist: Persist) -> None:

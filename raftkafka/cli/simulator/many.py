@@ -83,8 +83,6 @@ class BatchStats:
         self._count = count
         self._began = time.monotonic()
         self._last_printed = self._began
-        self._virtual_ms = 0
-        self._acknowledged = 0
         self._faults: Counter[str] = Counter()
         self._seeds_of: Counter[str] = Counter()
         self._failed_of: Counter[str] = Counter()
@@ -95,8 +93,6 @@ class BatchStats:
     def add(self, profile: str, report: Report) -> None:
         """Counts a finished run and updates the progress line."""
         self.seeds += 1
-        self._virtual_ms += report.virtual_ms
-        self._acknowledged += report.acknowledged
         self._faults.update(report.faults)
         self._seeds_of[profile] += 1
         self._failed_of[profile] += report.failure is not None
@@ -132,9 +128,9 @@ class BatchStats:
 
     def _line(self) -> str:
         seconds = max(time.monotonic() - self._began, 0.001)
-        per_second, virtual_per_second = self.seeds / seconds, self._virtual_ms / 1000 / seconds
+        per_second, virtual_per_second = self.seeds / seconds, self._virtual_ms_of.total() / 1000 / seconds
         left = f", {(self._count - self.seeds) / per_second:.0f} s left" if 0 < self.seeds < self._count else ""
         return (
             f"{self.seeds}/{self._count} seeds in {seconds:.0f} s, {per_second:.1f} seeds/s, {virtual_per_second:.0f} virtual s/s, "
-            f"{self._faults.total()} faults, {self._acknowledged} batches acknowledged{left}"
+            f"{self._faults.total()} faults, {self._acknowledged_of.total()} batches acknowledged{left}"
         )

@@ -10,6 +10,7 @@ import traceback
 from collections import Counter
 from collections.abc import Callable
 from pathlib import Path
+from typing import TypeVar
 
 import attrs
 
@@ -28,6 +29,8 @@ from raftkafka.simulation.watch import Watcher
 from raftkafka.simulation.world import World
 from raftkafka.trace.event_log import EventLog, TraceLine
 from raftkafka.trace.phrases import Category
+
+AnyWatcher = TypeVar("AnyWatcher", bound=Watcher)
 
 SHOWN_LINES = 60
 """The number of trace lines that are printed before a failure when the user did not request the full trace."""
@@ -126,14 +129,8 @@ def print_end_of_trace(given: RunInput) -> None:
 
 
 def _run_with_summary(given: RunInput) -> Result:
-    summaries: list[Summary] = []
-
-    def watch(world: World) -> Summary:
-        summaries.append(Summary(world))
-        return summaries[0]
-
-    result = run(given, watch)
-    print_lines([line for summary in summaries for line in summary.lines()])
+    summary, result = _run_watched(given, Summary)
+    print_lines(summary.lines())
     print("Add TRACE=1 (make) or --trace to print the whole trace.")
     return result
 
@@ -150,21 +147,22 @@ def _write_history(result: Result, path: Path) -> None:
 
 def _write_page(given: RunInput, path: Path, plan_file: str | None) -> None:
     """Repeats the run with a trace recorder, and writes the HTML page."""
-    recorder, result = _run_with_trace(given)
+    recorder, result = _run_watched(given, RunRecorder)
     names = [rule.value for rule in given.broken_rules]
     write_atomically(path, page_of(recorder, result, broken_rules=names, command=given.command(plan_file=plan_file)))
     print(f"page: {path}")
 
 
-def _run_with_trace(given: RunInput) -> tuple[RunRecorder, Result]:
-    recorders: list[RunRecorder] = []
+def _run_watched(given: RunInput, make_watcher: Callable[[World], AnyWatcher]) -> tuple[AnyWatcher, Result]:
+    """Runs the simulation, and returns its watcher together with its result."""
+    watchers: list[AnyWatcher] = []
 
-    def watch(world: World) -> RunRecorder:
-        recorders.append(RunRecorder(world))
-        return recorders[0]
+    def watch(world: World) -> AnyWatcher:
+        watchers.append(make_watcher(world))
+        return watchers[0]
 
     result = run(given, watch)
-    return recorders[0], result
+    return watchers[0], result
 
 
 def failure_text(failure: Failure) -> str:
@@ -198,7 +196,7 @@ def _print_violations(given: RunInput, result: Result, plan_file: str | None) ->
 def _key_events(given: RunInput) -> list[str]:
     """Returns the trace lines that show how the cluster reached the moment of the violation."""
     try:
-        recorder, result = _run_with_trace(given)
+        recorder, result = _run_watched(given, RunRecorder)
         content = recorder.content(result)
     except Exception:  # This repeats a failed run, whose failure is already reported.
         return []

@@ -95,9 +95,7 @@ class BrokerNode:
         self._next_token = 1
         self._now_ms = self._started_ms = 0
         self._clock_ms = clock_ms or (lambda: self._now_ms)
-        self._muted = MutedConnections(
-            serve=self.frame_received, unmuted=self._schedule_flush, refused=self._close, deadline_changed=self.mark_dirty
-        )
+        self._muted = MutedConnections(serve=self._serve_frames, unmuted=self._schedule_flush, deadline_changed=self.mark_dirty)
         self._components: Components = build_components(
             config=config,
             disk=disk,

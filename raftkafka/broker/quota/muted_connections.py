@@ -13,21 +13,21 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from raftkafka.base.errors import DecodeError, PeerError
+from raftkafka.base.errors import PeerError
 from raftkafka.broker.network.connection import Connection
 from raftkafka.replication.deadlines import Deadlines
 
 MAX_HELD_BYTES = 64 << 20
 """The limit for all connections together. The runtime stops reading, so only the frames of one event loop turn can accumulate."""
 
-Serve = Callable[[Connection, memoryview, int], None]
+Serve = Callable[[Connection, list[bytearray], int], None]
 
 
 class MutedConnections:
     """The muted connections, their deadlines and their waiting frames.
 
-    The callbacks: `serve` processes one frame, `unmuted` tells the runtime to resume reading, `refused` closes a connection that sent an
-    invalid frame, and `deadline_changed` reports that the next deadline has changed.
+    The callbacks: `serve` processes frames and closes a connection that sent an invalid one, `unmuted` tells the runtime to resume
+    reading, and `deadline_changed` reports that the next deadline has changed.
     """
 
     def __init__(
@@ -35,12 +35,10 @@ class MutedConnections:
         *,
         serve: Serve,
         unmuted: Callable[[Connection], None],
-        refused: Callable[[Connection, str], None],
         deadline_changed: Callable[[], None],
     ) -> None:
         self._serve = serve
         self._unmuted = unmuted
-        self._refused = refused
         self._deadline_changed = deadline_changed
         self._deadlines: Deadlines[Connection] = Deadlines(granularity_ms=1)
         self._held: dict[Connection, list[bytearray]] = {}
@@ -80,11 +78,7 @@ class MutedConnections:
         for connection in self._deadlines.expire(now_ms):
             connection.muted = False
             self._unmuted(connection)
-            try:
-                for frame in self._take(connection):
-                    self._serve(connection, memoryview(frame), now_ms)
-            except (DecodeError, PeerError) as error:
-                self._refused(connection, str(error))
+            self._serve(connection, self._take(connection), now_ms)
 
     def _take(self, connection: Connection) -> list[bytearray]:
         frames = self._held.pop(connection, [])

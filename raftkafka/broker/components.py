@@ -539,7 +539,8 @@ def _peers(base: _Base, services: Services) -> InterBrokerClient:
 def _add_share_groups(base: _Base, session: NodeSession, services: Services, peers: InterBrokerClient) -> None:
     """Share groups use the services and are one of them, so they are connected after the services exist."""
     services.share = ShareGroups(
-        services,
+        services=services,
+        log=ReplicaCoordinatorLog(services.replicas),
         peers=peers,
         scheduler=base.scheduler,
         group_config=base.group_config,

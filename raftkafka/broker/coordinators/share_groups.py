@@ -14,6 +14,8 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
+import attrs
+
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey, TopicId
@@ -48,32 +50,23 @@ class ShareServices(TopicCreationServices, EndOffsetServices, Protocol):
     failures: Failures
 
 
+@attrs.define(eq=False, repr=False, kw_only=True)
 class ShareGroups:
     """The two state machines of share groups, and the pending requests between them."""
 
-    def __init__(
-        self,
-        services: ShareServices,
-        *,
-        peers: InterBrokerClient,
-        scheduler: CooperativeScheduler,
-        group_config: Callable[[str], GroupConfig],
-        session_lost: Callable[[int], bool],
-        session_expired: Callable[[int], bool],
-        emit: Callable[[NodeEffect], None],
-    ) -> None:
-        self._services = services
-        self._peers = peers
-        self._scheduler = scheduler
-        self._group_config = group_config
-        self._session_lost = session_lost
-        self._session_expired = session_expired
-        self._emit = emit
-        self.log = ReplicaCoordinatorLog(services.replicas)
-        """The partitions of `__share_group_state` that this broker leads."""
-        self._leader: ShareLeader | None = None
-        self._coordinator: ShareCoordinator | None = None
-        self._local: deque[Callable[[Instant], None]] = deque()
+    _services: ShareServices
+    _peers: InterBrokerClient
+    _scheduler: CooperativeScheduler
+    _group_config: Callable[[str], GroupConfig]
+    _session_lost: Callable[[int], bool]
+    _session_expired: Callable[[int], bool]
+    _emit: Callable[[NodeEffect], None]
+    log: ReplicaCoordinatorLog
+    """The partitions of `__share_group_state` that this broker leads."""
+
+    _leader: ShareLeader | None = None
+    _coordinator: ShareCoordinator | None = None
+    _local: deque[Callable[[Instant], None]] = attrs.field(factory=deque)
 
     @property
     def leader(self) -> ShareLeader:

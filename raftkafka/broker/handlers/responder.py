@@ -18,7 +18,7 @@ import attrs
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.broker.metrics.request_counts import RequestCounts, rounded
-from raftkafka.broker.network.connection import Connection
+from raftkafka.broker.network.connection import Connection, ResponseSlot
 from raftkafka.protocol.framing import RequestHeader, encode_response
 from raftkafka.protocol.schema import field_specs
 
@@ -28,56 +28,23 @@ ErrorResponseBuilder = Callable[[Any, ApiError, int], Any]
 P = ParamSpec("P")
 
 
+@attrs.define(eq=False, repr=False, kw_only=True)
 class Respond:
     """Sends the response to one request. It calls `schedule_flush` when the connection has output, and `close` when the connection
     must be closed.
     """
 
-    __slots__ = (
-        "_close",
-        "_connection",
-        "_counts",
-        "_failures",
-        "_header",
-        "_request",
-        "_schedule_flush",
-        "_throttle_ms",
-        "error_response",
-        "finish",
-        "slot",
-    )
-
-    def __init__(
-        self,
-        request: Any,
-        *,
-        header: RequestHeader,
-        connection: Connection,
-        error_response: ErrorResponseBuilder,
-        throttle_ms: int,
-        request_bytes: int,
-        now_ms: int,
-        counts: RequestCounts,
-        failures: Failures,
-        schedule_flush: Callable[[Connection], None],
-        close: Callable[[Connection, str], None],
-    ) -> None:
-        self._request = request
-        self._header = header
-        self._connection = connection
-        self.error_response = error_response
-        self._throttle_ms = throttle_ms
-        self._counts = counts
-        self._failures = failures
-        self._schedule_flush = schedule_flush
-        self._close = close
-        self.finish: Callable[[Any], None] | None = None
-        """A filter that modifies the response before it is sent (`broker.authorization`)."""
-        self.slot = connection.reserve(
-            api_key=header.api_key,
-            now_ms=now_ms,
-            request_bytes=request_bytes,
-        )
+    slot: ResponseSlot
+    error_response: ErrorResponseBuilder
+    _request: Any
+    _header: RequestHeader
+    _throttle_ms: int
+    _counts: RequestCounts
+    _failures: Failures
+    _schedule_flush: Callable[[Connection], None]
+    _close: Callable[[Connection, str], None]
+    finish: Callable[[Any], None] | None = None
+    """A filter that modifies the response before it is sent (`broker.authorization`)."""
 
     def __call__(self, response: Any) -> None:
         try:
@@ -94,7 +61,7 @@ class Respond:
 
     def failed(self, error: Exception) -> None:
         """Reports an unexpected error. Responds with UNKNOWN_SERVER_ERROR if possible, and closes the connection otherwise."""
-        header, connection = self._header, self._connection
+        header, connection = self._header, self.slot.connection
         failure = self._failures.contain(
             error, api=header.api_key, version=header.api_version, client=header.client_id, peer=connection.peer
         )
@@ -129,7 +96,7 @@ class Respond:
         encoded = encode_response(self._header, response)
         self._counts.count_errors(self._header.api_key, response)
         self.slot.complete([encoded])
-        self._schedule_flush(self._connection)
+        self._schedule_flush(self.slot.connection)
 
 
 def _contains_error(message: Any, code: ErrorCode, version: int) -> bool:

@@ -14,6 +14,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
+import attrs
+
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import NO_DIRECTORY_ID, DirectoryId, NodeId, PartitionKey
 from raftkafka.base.never import NEVER_MS
@@ -45,36 +47,27 @@ def own_registration(image: MetadataImage, node_id: NodeId, broker_epoch: int) -
     return broker if broker is not None and broker.broker_epoch == broker_epoch else None
 
 
+@attrs.define(eq=False, repr=False, kw_only=True)
 class DirectoryReports:
     """Sends the reports. The node polls it whenever it processes pending work, which is cheap if nothing has changed."""
 
-    def __init__(
-        self,
-        *,
-        node_id: NodeId,
-        logs: LogManager,
-        channel: ControllerChannel,
-        lifecycle: BrokerLifecycle,
-        image: Callable[[], MetadataImage],
-        failure_timeout_ms: int,
-    ) -> None:
-        self._node_id = node_id
-        self._logs = logs
-        self._placement = logs.placement
-        self._channel = channel
-        self._lifecycle = lifecycle
-        self._image = image
-        self._failure_timeout_ms = failure_timeout_ms
-        self._to_compare: dict[PartitionKey, None] = {}
-        self._sent: tuple[AssignedReplica, ...] | None = None
-        self._retry_ms = 0
-        self._failed_count = 0
-        self._give_up_ms = NEVER_MS
-        self._now_ms = 0
+    _node_id: NodeId
+    _logs: LogManager
+    _channel: ControllerChannel
+    _lifecycle: BrokerLifecycle
+    _image: Callable[[], MetadataImage]
+    _failure_timeout_ms: int
+
+    _to_compare: dict[PartitionKey, None] = attrs.field(factory=dict)
+    _sent: tuple[AssignedReplica, ...] | None = None
+    _retry_ms: int = 0
+    _failed_count: int = 0
+    _give_up_ms: int = NEVER_MS
+    _now_ms: int = 0
 
     def metadata_changed(self, keys: Iterable[PartitionKey]) -> None:
         """Marks partitions whose directory assignment in the metadata may have changed, so that they are compared again."""
-        image, several = self._image(), self._placement.several
+        image, several = self._image(), self._logs.placement.several
         for key in keys:
             partition = image.partition(key)
             if partition is not None and self._node_id in partition.replicas and (several or partition.directories):
@@ -83,9 +76,9 @@ class DirectoryReports:
     def process_pending(self, now_ms: int) -> None:
         """Sends a report if the directories differ from the metadata."""
         self._now_ms = now_ms
-        if self._placement.changed:
-            self._to_compare.update(self._placement.changed)
-            self._placement.changed.clear()
+        if self._logs.placement.changed:
+            self._to_compare.update(self._logs.placement.changed)
+            self._logs.placement.changed.clear()
         self._watch_failures(now_ms)
         if self._sent is not None or now_ms < self._retry_ms or not (self._to_compare or self._must_report_cordoned()):
             return
@@ -93,7 +86,7 @@ class DirectoryReports:
         if broker is None:
             return
         replicas = self._differences()
-        cordoned = self._placement.cordoned()
+        cordoned = self._logs.placement.cordoned()
         if not replicas and cordoned == broker.cordoned:
             return
         self._sent = replicas
@@ -114,7 +107,7 @@ class DirectoryReports:
         return own_registration(self._image(), self._node_id, self._lifecycle.broker_epoch)
 
     def _has_unreported_failures(self) -> bool:
-        return bool(unreported_failures(self._placement, self._registration()))
+        return bool(unreported_failures(self._logs.placement, self._registration()))
 
     def _differences(self) -> tuple[AssignedReplica, ...]:
         image = self._image()
@@ -122,18 +115,18 @@ class DirectoryReports:
         while self._to_compare and len(found) < MAX_REPLICAS_PER_REQUEST:
             key = next(iter(self._to_compare))
             del self._to_compare[key]
-            partition, directory = image.partition(key), self._placement.assignment(key)
+            partition, directory = image.partition(key), self._logs.placement.assignment(key)
             if partition is None or directory == NO_DIRECTORY_ID or self._node_id not in partition.replicas:
                 continue
             if partition.directory(self._node_id) == directory:
-                self._placement.mark_reported(key)
+                self._logs.placement.mark_reported(key)
             else:
                 log = self._logs.get(key)
                 replica = AssignedReplica(
                     topic_id=key.topic_id,
                     partition=key.partition,
                     directory=directory,
-                    made_anew=self._placement.is_recreated(key),
+                    made_anew=self._logs.placement.is_recreated(key),
                     is_incomplete=key in self._logs.verification.incomplete or (log is not None and log.is_corrupt),
                 )
                 found.append(replica)
@@ -141,7 +134,7 @@ class DirectoryReports:
 
     def _must_report_cordoned(self) -> bool:
         broker = self._registration()
-        return broker is not None and broker.cordoned != self._placement.cordoned()
+        return broker is not None and broker.cordoned != self._logs.placement.cordoned()
 
     def _on_response(self, reply: ControlReply | None) -> None:
         """Handles the controller's response. The next report is delayed, because an accepted change reaches the metadata a moment later."""
@@ -152,11 +145,11 @@ class DirectoryReports:
             self._to_compare.update(dict.fromkeys(keys))
             return
         for key in keys:
-            self._placement.mark_reported(key)  # only the recreation counts as reported; the replica may have moved since
+            self._logs.placement.mark_reported(key)  # only the recreation counts as reported; the replica may have moved since
 
     def _watch_failures(self, now_ms: int) -> None:
         """Triggers an immediate heartbeat when a directory fails, and starts the timeout for reporting it."""
-        failed_count = len([each for each in self._placement.directories if each.offline_reason is not None])
+        failed_count = len([each for each in self._logs.placement.directories if each.offline_reason is not None])
         if failed_count != self._failed_count:
             self._failed_count = failed_count
             if self._has_unreported_failures():

@@ -95,63 +95,52 @@ class Traffic(Protocol):
     def acknowledged(self) -> None: ...
 
 
+@attrs.define(eq=False, repr=False)
 class BrokerLifecycle:
     """Registers the broker with the controller, then sends heartbeats with its applied metadata offset. The heartbeats ask the controller
     to keep the broker fenced until `ready` returns true.
     """
 
-    def __init__(
-        self,
-        settings: Callable[[], LifecycleSettings],
-        channel: ControllerChannel,
-        *,
-        applied_offset: Callable[[], int],
-        ready: Callable[[], bool],
-        session: ControllerSession,
-        timeout: AdaptiveTimeout,
-        lost: Callable[[], bool] = lambda: False,
-        unreported_failures: Callable[[int], tuple[DirectoryId, ...]] = lambda broker_epoch: (),
-        log_reports: Callable[[], tuple[LogReport, ...]] = tuple,
-        followed_epoch: Callable[[], int] = lambda: -1,
-        traffic: Traffic | None = None,
-    ) -> None:
-        self.state = BrokerState.STARTING
-        self.broker_epoch = -1
-        self.fenced = self._last_reply_said_fenced = True
-        self.outputs: list[ObservedEvent] = []
-        self.failure: str | None = None
-        """The reason why the process must exit. It is set when no controller accepts the registration in time."""
-        self.session = session
-        self._timeout = timeout
-        self._sent_ms = 0
-        """The time at which the request in flight was sent."""
-        self._requested_timeout_ms = 0
-        """The session timeout that the heartbeat in flight requested."""
-        self._registration_deadline_ms = NEVER_MS
-        self._read_settings = settings
-        self._ready = ready
-        self._lost = lost
-        self._followed_epoch = followed_epoch
-        self._claimed_clean_shutdown = False
-        """Whether the controller may believe that this broker still has all the data of its previous incarnation."""
-        self._channel = channel
-        self._applied_offset = applied_offset
-        self._unreported_failures = unreported_failures
-        self._log_reports = log_reports
-        self._traffic: Traffic = traffic or TrafficMeter()
-        self._registering = False
-        self._heartbeat_in_flight = False
-        self._renewals_in_flight = 0
-        self._non_renewing_replies_ms: tuple[int, int] | None = None
-        """The arrival times of the first and the last response that did not end the current lapse."""
-        self._next_renewal_ms = NEVER_MS
-        self._next_action_ms = NEVER_MS
-        self._shutdown_deadline_ms = NEVER_MS
-        self._idle_delay_ms = 0
-        """The delay of the next heartbeat that the last one announced."""
-        self._idle_until_ms = 0
-        """The time at which the cluster stopped being idle, or `NEVER_MS` while it is idle."""
-        self._now_ms = 0
+    _read_settings: Callable[[], LifecycleSettings]
+    _channel: ControllerChannel
+    session: ControllerSession
+    _applied_offset: Callable[[], int]
+    _ready: Callable[[], bool]
+    _timeout: AdaptiveTimeout
+    _lost: Callable[[], bool] = lambda: False
+    _unreported_failures: Callable[[int], tuple[DirectoryId, ...]] = lambda broker_epoch: ()
+    _log_reports: Callable[[], tuple[LogReport, ...]] = tuple
+    _followed_epoch: Callable[[], int] = lambda: -1
+    _traffic: Traffic = attrs.field(factory=TrafficMeter)
+
+    state: BrokerState = BrokerState.STARTING
+    broker_epoch: int = -1
+    fenced: bool = True
+    outputs: list[ObservedEvent] = attrs.field(factory=list)
+    failure: str | None = None
+    """The reason why the process must exit. It is set when no controller accepts the registration in time."""
+    _settings: LifecycleSettings = attrs.field(init=False)
+    _last_reply_said_fenced: bool = True
+    _sent_ms: int = 0
+    """The time at which the request in flight was sent."""
+    _requested_timeout_ms: int = 0
+    """The session timeout that the heartbeat in flight requested."""
+    _registration_deadline_ms: int = NEVER_MS
+    _claimed_clean_shutdown: bool = False
+    """Whether the controller may believe that this broker still has all the data of its previous incarnation."""
+    _registering: bool = False
+    _heartbeat_in_flight: bool = False
+    _renewals_in_flight: int = 0
+    _non_renewing_replies_ms: tuple[int, int] | None = None
+    """The arrival times of the first and the last response that did not end the current lapse."""
+    _next_renewal_ms: int = NEVER_MS
+    _next_action_ms: int = NEVER_MS
+    _shutdown_deadline_ms: int = NEVER_MS
+    _idle_delay_ms: int = 0
+    """The delay of the next heartbeat that the last one announced."""
+    _idle_until_ms: int = 0
+    """The time at which the cluster stopped being idle, or `NEVER_MS` while it is idle."""
+    _now_ms: int = 0
 
     @property
     def is_in_service(self) -> bool:

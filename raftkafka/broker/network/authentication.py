@@ -65,40 +65,30 @@ class _Deferral:
     expires_ms: int
 
 
+@attrs.define(eq=False, repr=False, kw_only=True)
 class Authenticator:
     """Authenticates the connections of a node. `settings` holds the SASL config of each SASL listener, by name."""
 
-    def __init__(
-        self,
-        *,
-        settings: Mapping[str, SaslSettings],
-        controller_listener: str,
-        credential_of: CredentialOf,
-        decoys_of: Callable[[str], Decoys],
-        rng: random.Random,
-        delay_ms: int,
-        max_bytes: int,
-        emit: Callable[[ObservedEvent], None],
-        schedule_flush: Callable[[Connection], None],
-        close: Callable[[Connection, str], None],
-        mute: Callable[[Connection, int], None],
-    ) -> None:
-        self.token_keys = {listener: TokenKeys() for listener in settings}
-        """The JWKS of each listener. Listeners do not share keys, because they may trust different issuers."""
-        self.settings = settings
-        self.max_bytes = max_bytes
-        self._controller_listener = controller_listener
-        self._credential_of = credential_of
-        self._decoys_of = decoys_of
-        self._rng = rng
-        self._delay_ms = delay_ms
-        self._emit = emit
-        self._schedule_flush = schedule_flush
-        self._close = close
-        self._mute = mute
-        self._delayed_errors: list[_DelayedError] = []
-        self._deferrals: dict[Connection, _Deferral] = {}
-        self._poll_ms = NEVER_MS
+    settings: Mapping[str, SaslSettings]
+    max_bytes: int
+    _controller_listener: str
+    _credential_of: CredentialOf
+    _decoys_of: Callable[[str], Decoys]
+    _rng: random.Random
+    _delay_ms: int
+    _emit: Callable[[ObservedEvent], None]
+    _schedule_flush: Callable[[Connection], None]
+    _close: Callable[[Connection, str], None]
+    _mute: Callable[[Connection, int], None]
+
+    token_keys: dict[str, TokenKeys] = attrs.field(init=False)
+    """The JWKS of each listener. Listeners do not share keys, because they may trust different issuers."""
+    _delayed_errors: list[_DelayedError] = attrs.field(factory=list)
+    _deferrals: dict[Connection, _Deferral] = attrs.field(factory=dict)
+    _poll_ms: int = NEVER_MS
+
+    def __attrs_post_init__(self) -> None:
+        self.token_keys = {listener: TokenKeys() for listener in self.settings}
 
     def opened(self, connection: Connection) -> None:
         """Requires a new connection to authenticate if its listener uses SASL."""

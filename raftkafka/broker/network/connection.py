@@ -12,8 +12,10 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Sequence
 
+import attrs
+
 from raftkafka.base.disk import Buffer
-from raftkafka.base.ids import NO_NODE
+from raftkafka.base.ids import NO_NODE, NodeId
 from raftkafka.broker.network.authentication_state import SaslState
 
 UNLIMITED_BYTES = 1 << 62
@@ -56,75 +58,47 @@ class ResponseSlot:
                 connection.completed.append(slot)
 
 
+@attrs.define(eq=False, repr=False, kw_only=True)
 class Connection:
     """One inbound connection. The runtime sends and clears `out` when it gets a `Flush` effect. `handle` is for the runtime's own use."""
 
-    __slots__ = (
-        "client_host",
-        "closed",
-        "completed",
-        "flush_scheduled",
-        "handle",
-        "is_follower",
-        "is_held",
-        "is_peer",
-        "listener",
-        "muted",
-        "node_id",
-        "number",
-        "on_authenticated",
-        "out",
-        "peer",
-        "pending_request_bytes",
-        "principal",
-        "room",
-        "sasl",
-        "slots",
-    )
+    listener: str
+    peer: str
+    number: int = 0
+    """The position of this connection among those that its listener has accepted."""
+    client_host: str = attrs.field(init=False)
+    """The client's address as Kafka's tools show it, for example `/127.0.0.1`."""
+    principal: str = ANONYMOUS
+    """The authenticated principal."""
+    node_id: NodeId = NO_NODE
+    """The node at the other end, once the runtime has identified it (`peer_identity.py`)."""
+    handle: object = None
+    room: Callable[[], int] = lambda: UNLIMITED_BYTES
+    """Returns how many record bytes a response may hold now. The runtime lowers this for a client that does not read its responses."""
+    on_authenticated: Callable[[], None] = lambda: None
+    """Tells the runtime that the client has authenticated and may now send larger requests."""
+    sasl: SaslState | None = None
+    """The SASL state, or None if the listener does not use SASL (`authentication.py`)."""
+    out: list[Buffer] = attrs.field(factory=list)
+    completed: list[ResponseSlot] = attrs.field(factory=list)
+    """The slots whose responses are in `out` and have not been counted in the metrics yet."""
+    pending_request_bytes: int = 0
+    slots: deque[ResponseSlot] = attrs.field(factory=deque)
+    closed: bool = False
+    flush_scheduled: bool = False
+    muted: bool = False
+    """Whether the runtime must pause reading from this connection (`quota/muted_connections.py`)."""
+    is_held: bool = False
+    """Whether requests are waiting for the broker's session to be renewed (`requests/held_requests.py`). The runtime pauses reading
+    then.
+    """
+    is_follower: bool = False
+    """Whether a follower fetches on this connection. Client quotas do not apply to it."""
+    is_peer: bool = False
+    """Whether another broker sends requests on this connection. It accepts responses in any order (`inter_broker_client.py`)."""
 
-    def __init__(
-        self,
-        *,
-        listener: str,
-        peer: str,
-        handle: object = None,
-        room: Callable[[], int] = lambda: UNLIMITED_BYTES,
-        on_authenticated: Callable[[], None] = lambda: None,
-    ) -> None:
-        self.listener = listener
-        self.peer = peer
-        self.number = 0
-        """The position of this connection among those that its listener has accepted."""
-        self.client_host = f"/{peer.rpartition(':')[0]}"
-        """The client's address as Kafka's tools show it, for example `/127.0.0.1`."""
-        self.principal = ANONYMOUS
-        """The authenticated principal."""
-        self.node_id = NO_NODE
-        """The node at the other end, once the runtime has identified it (`peer_identity.py`)."""
-        self.handle = handle
-        self.room = room
-        """Returns how many record bytes a response may hold now. The runtime lowers this for a client that does not read its responses."""
-        self.on_authenticated = on_authenticated
-        """Tells the runtime that the client has authenticated and may now send larger requests."""
-        self.sasl: SaslState | None = None
-        """The SASL state, or None if the listener does not use SASL (`authentication.py`)."""
-        self.out: list[Buffer] = []
-        self.completed: list[ResponseSlot] = []
-        """The slots whose responses are in `out` and have not been counted in the metrics yet."""
-        self.pending_request_bytes = 0
-        self.slots: deque[ResponseSlot] = deque()
-        self.closed = False
-        self.flush_scheduled = False
-        self.muted = False
-        """Whether the runtime must pause reading from this connection (`quota/muted_connections.py`)."""
-        self.is_held = False
-        """Whether requests are waiting for the broker's session to be renewed (`requests/held_requests.py`). The runtime pauses reading
-        then.
-        """
-        self.is_follower = False
-        """Whether a follower fetches on this connection. Client quotas do not apply to it."""
-        self.is_peer = False
-        """Whether another broker sends requests on this connection. It accepts responses in any order (`inter_broker_client.py`)."""
+    def __attrs_post_init__(self) -> None:
+        self.client_host = f"/{self.peer.rpartition(':')[0]}"
 
     def reserve(self, *, api_key: int, now_ms: int, is_gate: bool = False, request_bytes: int = 0) -> ResponseSlot:
         """Appends a slot to the response queue. `request_bytes` is the memory that the request holds until its response is sent."""

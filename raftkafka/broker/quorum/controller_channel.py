@@ -40,6 +40,7 @@ class _Pending:
     retry_at_ms: int = NEVER_MS
 
 
+@attrs.define(eq=False, repr=False, kw_only=True)
 class ControllerChannel:
     """The pending requests to the active controller.
 
@@ -47,29 +48,18 @@ class ControllerChannel:
     False if there is no connection.
     """
 
-    def __init__(
-        self,
-        *,
-        send: Callable[[NodeId, int, ControlRequest], bool],
-        first_correlation_id: int = 1,
-        clock: Callable[[], int] = lambda: 0,
-        on_round_trip: Callable[[int, int], None] = lambda duration_ms, now_ms: None,
-    ) -> None:
-        """`on_round_trip` is called with the duration of each timed request, even if its response arrives after the deadline."""
-        self._clock = clock
-        self._on_round_trip = on_round_trip
-        self._sent_ms: dict[int, int] = {}
-        self._send = send
-        self._pending: dict[int, _Pending] = {}
-        self._next_correlation_id = first_correlation_id
-        self._controller: NodeId = NO_NODE
-        self.is_isolated = False
-        """Whether this broker's session with the controller has expired."""
+    _send: Callable[[NodeId, int, ControlRequest], bool]
+    _next_correlation_id: int = attrs.field(default=1, alias="first_correlation_id")
+    _clock: Callable[[], int] = lambda: 0
+    _on_round_trip: Callable[[int, int], None] = lambda duration_ms, now_ms: None
+    """It is called with the duration of each timed request, even if its response arrives after the deadline."""
 
-    @property
-    def controller(self) -> NodeId:
-        """The active controller according to this node, or -1 if none is known."""
-        return self._controller
+    controller: NodeId = NO_NODE
+    """The active controller according to this node, or -1 if none is known."""
+    is_isolated: bool = False
+    """Whether this broker's session with the controller has expired."""
+    _sent_ms: dict[int, int] = attrs.field(factory=dict)
+    _pending: dict[int, _Pending] = attrs.field(factory=dict)
 
     def request(
         self,
@@ -91,9 +81,9 @@ class ControllerChannel:
 
     def controller_changed(self, controller: NodeId) -> None:
         """Sends the pending requests to the new controller, and fails those that were already sent and are not repeatable."""
-        if controller == self._controller:
+        if controller == self.controller:
             return
-        self._controller = controller
+        self.controller = controller
         for correlation_id, pending in list(self._pending.items()):
             if pending.sent_to == controller:
                 continue
@@ -165,8 +155,8 @@ class ControllerChannel:
         self._next_correlation_id += 1
         self._pending[correlation_id] = pending
         pending.retry_at_ms = NEVER_MS
-        sent = self._controller != NO_NODE and self._send(self._controller, correlation_id, pending.request)
-        pending.sent_to = self._controller if sent else NO_NODE
+        sent = self.controller != NO_NODE and self._send(self.controller, correlation_id, pending.request)
+        pending.sent_to = self.controller if sent else NO_NODE
         if sent and pending.is_timed:
             self._sent_ms[correlation_id] = self._clock()
             if len(self._sent_ms) > MAX_TIMED_REQUESTS:

@@ -13,6 +13,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+import attrs
+
 from raftkafka.base.errors import PeerError
 from raftkafka.broker.network.connection import Connection
 from raftkafka.replication.deadlines import Deadlines
@@ -23,6 +25,7 @@ MAX_HELD_BYTES = 64 << 20
 Serve = Callable[[Connection, list[bytearray], int], None]
 
 
+@attrs.define(eq=False, repr=False, kw_only=True)
 class MutedConnections:
     """The muted connections, their deadlines and their waiting frames.
 
@@ -30,19 +33,13 @@ class MutedConnections:
     reading, and `deadline_changed` reports that the next deadline has changed.
     """
 
-    def __init__(
-        self,
-        *,
-        serve: Serve,
-        unmuted: Callable[[Connection], None],
-        deadline_changed: Callable[[], None],
-    ) -> None:
-        self._serve = serve
-        self._unmuted = unmuted
-        self._deadline_changed = deadline_changed
-        self._deadlines: Deadlines[Connection] = Deadlines(granularity_ms=1)
-        self._held: dict[Connection, list[bytearray]] = {}
-        self._held_bytes = 0
+    _serve: Serve
+    _unmuted: Callable[[Connection], None]
+    _deadline_changed: Callable[[], None]
+
+    _deadlines: Deadlines[Connection] = attrs.field(factory=lambda: Deadlines(granularity_ms=1))
+    _held: dict[Connection, list[bytearray]] = attrs.field(factory=dict)
+    _held_bytes: int = 0
 
     def mute(self, connection: Connection, until_ms: int) -> None:
         """Mutes a connection until at least `until_ms`."""

@@ -142,13 +142,11 @@ class Router:
         request = read_request_body(header, frame, offset)
         chosen = handler(header.api_key)
         respond = Respond(
-            request,
+            slot=context.connection.reserve(api_key=header.api_key, now_ms=context.now_ms, request_bytes=len(frame)),
+            request=request,
             header=header,
-            connection=context.connection,
             error_response=chosen.error_response,
             throttle_ms=context.throttle_ms,
-            request_bytes=len(frame),
-            now_ms=context.now_ms,
             counts=services.requests,
             failures=services.failures,
             schedule_flush=flush,

@@ -16,6 +16,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, Protocol, assert_never
 
+import attrs
 import trio
 
 from raftkafka.base.disk import Disk, Persist
@@ -75,38 +76,30 @@ class Usage:
         )
 
 
+@attrs.define(eq=False, repr=False, kw_only=True)
 class NodeDriver:
     """Owns the node. Every input to the node goes through `deliver`, or is followed by a call of `process_pending`."""
 
-    def __init__(
-        self,
-        *,
-        node: NodePort,
-        disk: Disk,
-        clock: NodeClock,
-        poller: Poller,
-        observe: Callable[[ObservedEvent], None],
-        persist_threads: int = 1,
-    ) -> None:
-        self.node = node
-        self.clock = clock
-        self.poller = poller
-        self.failed = False
-        self.stopping = trio.Event()
-        self.stopped = trio.Event()
-        self.links: LinkPort | None = None
-        self.persisted_count = 0
-        """The number of completed `Persist` effects. A slow shutdown uses it as a sign of progress."""
-        self._disk = disk
-        self._observe = observe
-        self._persist_threads = persist_threads
-        self._waiting_persists: deque[Persist] = deque()
-        self._running_persists: set[int] = set()
-        """The tokens of the `Persist` effects that a thread is working on. That thread removes its token."""
-        self._due_ms = NEVER_MS
-        self._is_catching_up = False
-        self._usage = Usage()
-        self._wall_offset_ms = 0
+    node: NodePort
+    clock: NodeClock
+    poller: Poller
+    _disk: Disk
+    _observe: Callable[[ObservedEvent], None]
+    _persist_threads: int = 1
+
+    failed: bool = False
+    stopping: trio.Event = attrs.field(factory=trio.Event)
+    stopped: trio.Event = attrs.field(factory=trio.Event)
+    links: LinkPort | None = None
+    persisted_count: int = 0
+    """The number of completed `Persist` effects. A slow shutdown uses it as a sign of progress."""
+    _waiting_persists: deque[Persist] = attrs.field(factory=deque)
+    _running_persists: set[int] = attrs.field(factory=set)
+    """The tokens of the `Persist` effects that a thread is working on. That thread removes its token."""
+    _due_ms: int = NEVER_MS
+    _is_catching_up: bool = False
+    _usage: Usage = attrs.field(factory=Usage)
+    _wall_offset_ms: int = 0
 
     def now_ms(self) -> int:
         """Returns the time for the node's next input, and tells the node if the wall clock has stepped."""

@@ -45,24 +45,18 @@ class InjectedFaults:
         return node_id in self.cut_to or node_id in self.cut_from
 
 
+@attrs.define(eq=False, repr=False, kw_only=True)
 class Faults:
     """Holds the faults from the last successful read of the file, and applies them."""
 
-    def __init__(
-        self,
-        *,
-        path: str | None,
-        log: ServerLog,
-        fail_directories: Callable[[Sequence[str]], None],
-        impair_disk: Callable[[DiskFaults], None] = lambda faults: None,
-    ) -> None:
-        self.injected = InjectedFaults()
-        self._fail_directories = fail_directories
-        self._impair_disk = impair_disk
-        self._applied_resets: Mapping[int, int] = {}
-        self._changed = trio.Event()
-        self._path = path
-        self._log = log
+    _path: str | None
+    _log: ServerLog
+    _fail_directories: Callable[[Sequence[str]], None]
+    _impair_disk: Callable[[DiskFaults], None] = lambda faults: None
+
+    injected: InjectedFaults = attrs.field(factory=InjectedFaults)
+    _applied_resets: Mapping[int, int] = attrs.field(factory=dict)
+    _changed: trio.Event = attrs.field(factory=trio.Event)
 
     def load(self) -> None:
         """Reads the file. A missing file means no faults. A corrupt file is logged and changes nothing."""

@@ -16,6 +16,7 @@ import socket
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+import attrs
 import trio
 
 from raftkafka.base.errors import DecodeError, PeerError
@@ -73,32 +74,21 @@ class Link:
         return False
 
 
+@attrs.define(eq=False, repr=False, kw_only=True)
 class Links:
     """All outbound links of a node."""
 
-    def __init__(
-        self,
-        *,
-        driver: NodeDriver,
-        settings: ServerSettings,
-        pool: BufferPool,
-        nursery: trio.Nursery,
-        log: ServerLog,
-        faults: Faults,
-        listeners: Listeners,
-        tls: ListenerTls | None = None,
-        exchange_of: ExchangeOf | None = None,
-    ) -> None:
-        self.links: dict[LinkId, Link] = {}
-        self._driver = driver
-        self._settings = settings
-        self._pool = pool
-        self._nursery = nursery
-        self._log = log
-        self._faults = faults
-        self._listeners = listeners
-        self._tls = tls
-        self._exchange_of = exchange_of
+    _driver: NodeDriver
+    _settings: ServerSettings
+    _pool: BufferPool
+    _nursery: trio.Nursery
+    _log: ServerLog
+    _faults: Faults
+    _listeners: Listeners
+    _tls: ListenerTls | None = None
+    _exchange_of: ExchangeOf | None = None
+
+    links: dict[LinkId, Link] = attrs.field(factory=dict)
 
     def open(self, effect: OpenLink) -> None:
         assert effect.link_id not in self.links, f"link {effect.link_id} is opened twice"
@@ -171,7 +161,7 @@ class Links:
                 pool=self._pool,
                 nursery=self._nursery,
                 max_frame_bytes=self._settings.config.socket_request_max_bytes,
-                now_ms=self._driver.now_ms(),
+                active_ms=self._driver.now_ms(),
             )
             self._faults.delay(link.stream, link.peer_id)
         return False

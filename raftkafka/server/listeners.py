@@ -157,39 +157,31 @@ class ProvisionalConnection:
     """Whether the peer turned out to be a client. The connection is then closed after `admission.close_after_ms`."""
 
 
+@attrs.define(eq=False, repr=False, kw_only=True)
 class Listeners:
     """All listeners of a broker, and their accepted connections."""
 
-    def __init__(
-        self,
-        *,
-        driver: NodeDriver,
-        settings: ServerSettings,
-        pool: BufferPool,
-        nursery: trio.Nursery,
-        log: ServerLog,
-        faults: Faults,
-        identify: Identify,
-        admission_control: AdmissionControl | None = None,
-        tls: ListenerTls | None = None,
-    ) -> None:
-        self.connections: dict[InboundConnection, None] = {}
-        self._link_count = 0
-        self._driver = driver
-        self._settings = settings
-        self._pool = pool
-        self._nursery = nursery
-        self._log = log
-        self._faults = faults
-        self._identify = identify
-        self._admission_control = admission_control
-        self._tls = tls
-        self._provisional: dict[InboundConnection, ProvisionalConnection] = {}
-        """The connections above a limit that have not yet identified themselves as nodes, oldest first."""
-        self._per_host: dict[str, int] = {}
-        self._sockets: list[socket.socket] = []
-        self._slow_queue = SlowStreamQueue()
-        self._unsent = Unsent(limit_bytes=settings.max_unsent_bytes, exceeded=self._close_slowest_readers)
+    _driver: NodeDriver
+    _settings: ServerSettings
+    _pool: BufferPool
+    _nursery: trio.Nursery
+    _log: ServerLog
+    _faults: Faults
+    _identify: Identify
+    _admission_control: AdmissionControl | None = None
+    _tls: ListenerTls | None = None
+
+    connections: dict[InboundConnection, None] = attrs.field(factory=dict)
+    _link_count: int = 0
+    _provisional: dict[InboundConnection, ProvisionalConnection] = attrs.field(factory=dict)
+    """The connections above a limit that have not yet identified themselves as nodes, oldest first."""
+    _per_host: dict[str, int] = attrs.field(factory=dict)
+    _sockets: list[socket.socket] = attrs.field(factory=list)
+    _slow_queue: SlowStreamQueue = attrs.field(factory=SlowStreamQueue)
+    _unsent: Unsent = attrs.field(init=False)
+
+    def __attrs_post_init__(self) -> None:
+        self._unsent = Unsent(limit_bytes=self._settings.max_unsent_bytes, exceeded=self._close_slowest_readers)
 
     def bind(self) -> tuple[ListenerAddress, ...]:
         """Opens all listeners without accepting yet, and returns their addresses with the actual ports. Raises `ListenError`."""
@@ -265,8 +257,8 @@ class Listeners:
             pool=self._pool,
             nursery=self._nursery,
             max_frame_bytes=self._settings.max_unauthenticated_frame_bytes.get(listener, self._settings.config.socket_request_max_bytes),
-            now_ms=self._driver.now_ms(),
-            unsent=self._unsent,
+            active_ms=self._driver.now_ms(),
+            unsent_of_all=self._unsent,
             slow_queue=self._slow_queue,
         )
         connection = Connection(

@@ -21,6 +21,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable
 from typing import Any
 
+import attrs
 import trio
 
 from raftkafka.base.never import NEVER_MS
@@ -181,10 +182,8 @@ class Poller:
             self._wake_reader.recv(4_096)
 
 
+@attrs.define
 class _Periodic:
-    __slots__ = ("callback", "due_ms", "interval_ms")
-
-    def __init__(self, interval_ms: int, callback: Callback, *, due_ms: int) -> None:
-        self.interval_ms = interval_ms
-        self.callback = callback
-        self.due_ms = due_ms
+    interval_ms: int
+    callback: Callback
+    due_ms: int

@@ -32,6 +32,7 @@ from functools import partial
 from itertools import islice
 from typing import Protocol
 
+import attrs
 import trio
 
 from raftkafka.base.disk import Buffer
@@ -212,95 +213,56 @@ class _Backlog:
         return self.buffer[self.end : limit]
 
 
+@attrs.define(eq=False, repr=False)
 class FrameStream:
     """Reads and writes frames on one connected, non-blocking socket. `close_reason` says why it was closed, for the log."""
 
-    __slots__ = (
-        "_backlog",
-        "_descriptor",
-        "_ended",
-        "_events",
-        "_is_queued",
-        "_late",
-        "_nursery",
-        "_poller",
-        "_pool",
-        "_reversed",
-        "_sink",
-        "_socket",
-        "_unsent",
-        "_unsent_of_all",
-        "_was_slow",
-        "_writer_done",
-        "active_ms",
-        "close_reason",
-        "closed",
-        "delay_s",
-        "drop_inbound",
-        "drop_outbound",
-        "frame_bytes",
-        "frame_since_ms",
-        "hostile",
-        "max_frame_bytes",
-        "paused",
-        "slow_queue",
-        "took_ms",
-        "unsent_bytes",
-    )
+    _socket: StreamSocket
+    _poller: Poller
+    _pool: BufferPool
+    _nursery: trio.Nursery
+    max_frame_bytes: int
+    active_ms: int
+    """When bytes last arrived."""
+    _unsent_of_all: Unsent | None = None
+    slow_queue: SlowStreamQueue | None = None
 
-    def __init__(
-        self,
-        sock: StreamSocket,
-        *,
-        poller: Poller,
-        pool: BufferPool,
-        nursery: trio.Nursery,
-        max_frame_bytes: int,
-        now_ms: int,
-        unsent: Unsent | None = None,
-        slow_queue: SlowStreamQueue | None = None,
-    ) -> None:
-        sock.setblocking(False)
-        self._socket = sock
-        self._descriptor = sock.fileno()
-        self._poller = poller
-        self._events = 0
-        """Whether the stream waits to receive (`READ`) and to send (`WRITE`)."""
-        self._reversed = 0
-        """Those of these two operations that wait for the opposite event of the socket (`WaitsForOtherDirection`)."""
-        self._is_queued = False
-        """Whether the stream's next turn is already queued, so that it must not take another one when its socket is readable."""
-        self._sink: FrameSink
-        self._ended: Callable[[], None] | None = None
-        self._pool = pool
-        self._nursery = nursery
-        self.max_frame_bytes = max_frame_bytes
-        self._backlog: _Backlog | None = None
-        self._unsent: deque[Buffer] = deque()
-        self._unsent_of_all = unsent
-        self.paused = False
-        """Whether the stream has stopped reading because its sink asked for it."""
-        self._writer_done = trio.Event()
-        self._late: deque[tuple[float, tuple[Buffer, ...]]] = deque()
-        self.unsent_bytes = 0
-        self.slow_queue = slow_queue
-        self.took_ms = 0
-        """The CPU time of the last turn, if both it and the previous turn were slow. Time spent unscheduled is not the client's fault."""
-        self._was_slow = False
-        self.active_ms = now_ms
-        """When bytes last arrived."""
-        self.frame_since_ms = 0
-        """The time since which the stream has waited for the rest of a frame, or 0 if it is not waiting."""
-        self.frame_bytes = 0
-        """The size that the peer claims for that frame, including the length prefix."""
-        self.closed = False
-        self.close_reason = ""
-        self.hostile = False
-        """Whether the peer violated the protocol."""
-        self.drop_outbound = self.drop_inbound = False
-        """Injected network faults (`server.faults`) that drop all outbound or all inbound bytes."""
-        self.delay_s = 0.0
-        """An injected delay of all outbound bytes."""
+    _descriptor: int = attrs.field(init=False)
+    _events: int = 0
+    """Whether the stream waits to receive (`READ`) and to send (`WRITE`)."""
+    _reversed: int = 0
+    """Those of these two operations that wait for the opposite event of the socket (`WaitsForOtherDirection`)."""
+    _is_queued: bool = False
+    """Whether the stream's next turn is already queued, so that it must not take another one when its socket is readable."""
+    _sink: FrameSink = attrs.field(init=False)
+    _ended: Callable[[], None] | None = None
+    _backlog: _Backlog | None = None
+    _unsent: deque[Buffer] = attrs.field(factory=deque)
+    paused: bool = False
+    """Whether the stream has stopped reading because its sink asked for it."""
+    _writer_done: trio.Event = attrs.field(factory=trio.Event)
+    _late: deque[tuple[float, tuple[Buffer, ...]]] = attrs.field(factory=deque)
+    unsent_bytes: int = 0
+    took_ms: int = 0
+    """The CPU time of the last turn, if both it and the previous turn were slow. Time spent unscheduled is not the client's fault."""
+    _was_slow: bool = False
+    frame_since_ms: int = 0
+    """The time since which the stream has waited for the rest of a frame, or 0 if it is not waiting."""
+    frame_bytes: int = 0
+    """The size that the peer claims for that frame, including the length prefix."""
+    closed: bool = False
+    close_reason: str = ""
+    hostile: bool = False
+    """Whether the peer violated the protocol."""
+    drop_outbound: bool = False
+    drop_inbound: bool = False
+    """Injected network faults (`server.faults`) that drop all outbound or all inbound bytes."""
+    delay_s: float = 0.0
+    """An injected delay of all outbound bytes."""
+
+    def __attrs_post_init__(self) -> None:
+        self._socket.setblocking(False)
+        self._descriptor = self._socket.fileno()
 
     def send(self, buffers: Sequence[Buffer], *, was_delayed: bool = False) -> None:
         """Sends as much as the socket accepts now, and queues the rest in order. The caller must not modify the buffers afterwards."""

@@ -16,7 +16,7 @@ from __future__ import annotations
 import functools
 import operator
 from collections.abc import Callable, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 import attrs
 import msgpack
@@ -116,8 +116,6 @@ _NESTED: dict[tuple[type[Any], str], type[Any]] = {
     (values.AlterPartitionReply, "partitions"): values.AlterPartitionResult,
 }
 
-Value = TypeVar("Value")
-
 
 def encode_control(message: ControlMessage, *, correlation_id: int = 0, controller_epoch: int = NO_EPOCH) -> bytes:
     """Encodes a message as a frame, including the length prefix."""
@@ -165,7 +163,7 @@ def decode_control_with_epoch(frame: memoryview) -> tuple[ControlMessage, int, i
 
 
 def _to_list(value: Any) -> list[Any]:
-    return [item if type(item) in _PLAIN else _plain(item) for item in _shape(type(value)).items(value)]
+    return [item if type(item) in _PLAIN else _plain(item) for item in _shape(value.__class__).items(value)]
 
 
 def _plain(value: Any) -> Any:
@@ -174,7 +172,7 @@ def _plain(value: Any) -> Any:
     return _to_list(value) if attrs.has(type(value)) else value
 
 
-def _from_list(cls: type[Value], body: Any) -> Value:
+def _from_list(cls: Any, body: Any) -> Any:
     shape = _shape(cls)
     keywords = dict(zip(shape.names, body, strict=False))
     for name, nested in shape.nested.items():

@@ -46,7 +46,7 @@ def forward(
 
     def on_response(reply: ControlReply | None) -> None:
         if isinstance(reply, ForwardReply) and reply.error == ErrorCode.NONE:
-            response = read_message(APIS[context.api_key].response, version, reply.body)[0]
+            response: Any = read_message(APIS[context.api_key].response, version, reply.body)[0]
             throttle_ms = getattr(response, "throttle_time_ms", 0)  # a response without this field is never throttled
             if throttle_ms:
                 services.muted.mute(context.connection, services.clock() + throttle_ms)

@@ -49,8 +49,3 @@ def handle(services: Services, request: AddOffsetsToTxnRequest, context: Request
         now_ms=context.now_ms,
         wall_ms=context.wall_ms,
     )
-
-
-def error_response(request: AddOffsetsToTxnRequest, error: ApiError, version: int) -> AddOffsetsToTxnResponse:
-    """Builds an error response."""
-    return AddOffsetsToTxnResponse(error_code=error.code)

@@ -8,13 +8,6 @@
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError
 from raftkafka.broker.requests.forwarding import forward
-from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse
 
 handle = forward
-
-
-def error_response(request: AddRaftVoterRequest, error: ApiError, version: int) -> AddRaftVoterResponse:
-    """Builds an error response."""
-    return AddRaftVoterResponse(error_code=error.code, error_message=error.message or None)

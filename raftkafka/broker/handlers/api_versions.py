@@ -45,11 +45,6 @@ def handle(services: Services, request: ApiVersionsRequest, context: RequestCont
     respond(describe(services, version))
 
 
-def error_response(request: ApiVersionsRequest, error: ApiError, version: int) -> ApiVersionsResponse:
-    """Builds an error response."""
-    return ApiVersionsResponse(error_code=error.code)
-
-
 def unsupported_version() -> ApiVersionsResponse:
     """Builds the version 0 response to an unsupported version of ApiVersions."""
     api = APIS[API_KEY]

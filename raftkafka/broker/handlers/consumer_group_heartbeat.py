@@ -13,7 +13,7 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.controller.admin.feature_control import GROUP_VERSION
-from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse
+from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 
 PROTOCOL = "consumer"
 
@@ -22,11 +22,6 @@ def handle(services: Services, request: ConsumerGroupHeartbeatRequest, context: 
     """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     require_consumer_groups(services)
     services.groups.consumer_group_heartbeat(request, context, respond, client=client_of(services, context))
-
-
-def error_response(request: ConsumerGroupHeartbeatRequest, error: ApiError, version: int) -> ConsumerGroupHeartbeatResponse:
-    """Builds an error response."""
-    return ConsumerGroupHeartbeatResponse(error_code=error.code, error_message=error.message or None)
 
 
 def require_consumer_groups(services: Services) -> None:

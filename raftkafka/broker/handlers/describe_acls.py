@@ -26,11 +26,6 @@ def handle(services: Services, request: DescribeAclsRequest, context: RequestCon
     respond(DescribeAclsResponse(resources=list(resources.values())))
 
 
-def error_response(request: DescribeAclsRequest, error: ApiError, version: int) -> DescribeAclsResponse:
-    """Builds an error response."""
-    return DescribeAclsResponse(error_code=error.code, error_message=error.message or None)
-
-
 def require_authorizer(services: Services) -> None:
     """Raises SECURITY_DISABLED if there is no authorizer to enforce ACLs."""
     if services.authorizer is None:

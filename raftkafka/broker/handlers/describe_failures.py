@@ -5,7 +5,6 @@ The API is not advertised, because Kafka clients do not know it. `raftkafka clus
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
@@ -73,8 +72,3 @@ def _availability(services: Services, partition: Partition) -> int:
 def _open_transaction_offsets(log: PartitionLog) -> list[int]:
     ended = {aborted.producer_id for aborted in lost_aborts(log)}
     return [first_offset for producer_id, first_offset in log.producers.open_transactions() if producer_id not in ended]
-
-
-def error_response(request: DescribeFailuresRequest, error: ApiError, version: int) -> DescribeFailuresResponse:
-    """Builds an error response."""
-    return DescribeFailuresResponse(error_code=error.code)

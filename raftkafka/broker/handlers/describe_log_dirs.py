@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from raftkafka.base.errors import ApiError, DiskError, ErrorCode
+from raftkafka.base.errors import DiskError, ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
@@ -34,11 +34,6 @@ def handle(services: Services, request: DescribeLogDirsRequest, context: Request
     wanted = _all if requested is None else requested.__contains__
     results = [_result(services, directory, wanted) for directory in services.logs.placement.directories]
     respond(DescribeLogDirsResponse(error_code=0, results=results))
-
-
-def error_response(request: DescribeLogDirsRequest, error: ApiError, version: int) -> DescribeLogDirsResponse:
-    """Builds an error response."""
-    return DescribeLogDirsResponse(error_code=error.code, results=[])
 
 
 def _all(place: TopicPartition) -> bool:

@@ -5,13 +5,6 @@
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError
 from raftkafka.broker.requests.forwarding import forward
-from raftkafka.protocol.messages.describe_quorum import DescribeQuorumRequest, DescribeQuorumResponse
 
 handle = forward
-
-
-def error_response(request: DescribeQuorumRequest, error: ApiError, version: int) -> DescribeQuorumResponse:
-    """Builds an error response."""
-    return DescribeQuorumResponse(error_code=error.code, error_message=error.message or None)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
-from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.base.errors import ErrorCode
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
@@ -31,11 +31,6 @@ def handle(services: Services, request: DescribeUserScramCredentialsRequest, con
         else:
             results.append(_unknown_user(name))
     respond(DescribeUserScramCredentialsResponse(results=results))
-
-
-def error_response(request: DescribeUserScramCredentialsRequest, error: ApiError, version: int) -> DescribeUserScramCredentialsResponse:
-    """Builds an error response."""
-    return DescribeUserScramCredentialsResponse(error_code=error.code, error_message=error.message or None)
 
 
 def _unknown_user(user: str) -> DescribeUserScramCredentialsResult:

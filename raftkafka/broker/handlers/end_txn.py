@@ -8,7 +8,7 @@
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.base.errors import ErrorCode
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.legacy_errors import hide_fencing
@@ -36,8 +36,3 @@ def handle(services: Services, request: EndTxnRequest, context: RequestContext, 
         now_ms=context.now_ms,
         wall_ms=context.wall_ms,
     )
-
-
-def error_response(request: EndTxnRequest, error: ApiError, version: int) -> EndTxnResponse:
-    """Builds an error response."""
-    return EndTxnResponse(error_code=error.code)

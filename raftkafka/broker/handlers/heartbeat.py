@@ -2,18 +2,12 @@
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
+from raftkafka.protocol.messages.heartbeat import HeartbeatRequest
 
 
 def handle(services: Services, request: HeartbeatRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     services.groups.heartbeat(request, context, respond)
-
-
-def error_response(request: HeartbeatRequest, error: ApiError, version: int) -> HeartbeatResponse:
-    """Builds an error response."""
-    return HeartbeatResponse(error_code=error.code)

@@ -6,18 +6,12 @@
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse
+from raftkafka.protocol.messages.leave_group import LeaveGroupRequest
 
 
 def handle(services: Services, request: LeaveGroupRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     services.groups.leave_group(request, context, respond)
-
-
-def error_response(request: LeaveGroupRequest, error: ApiError, version: int) -> LeaveGroupResponse:
-    """Builds an error response."""
-    return LeaveGroupResponse(error_code=error.code)

@@ -35,11 +35,6 @@ def handle(services: Services, request: ListConfigResourcesRequest, context: Req
     respond(ListConfigResourcesResponse(config_resources=resources))
 
 
-def error_response(request: ListConfigResourcesRequest, error: ApiError, version: int) -> ListConfigResourcesResponse:
-    """Builds an error response."""
-    return ListConfigResourcesResponse(error_code=error.code)
-
-
 def _names(services: Services, resource_type: ResourceType) -> list[str]:
     image = services.image
     match resource_type:

@@ -5,18 +5,12 @@
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
+from raftkafka.protocol.messages.list_groups import ListGroupsRequest
 
 
 def handle(services: Services, request: ListGroupsRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to this broker's group coordinator."""
     services.groups.list_groups(request, context, respond)
-
-
-def error_response(request: ListGroupsRequest, error: ApiError, version: int) -> ListGroupsResponse:
-    """Builds an error response."""
-    return ListGroupsResponse(error_code=error.code)

@@ -9,18 +9,12 @@ An id must match all filters:
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.messages.list_transactions import ListTransactionsRequest, ListTransactionsResponse
+from raftkafka.protocol.messages.list_transactions import ListTransactionsRequest
 
 
 def handle(services: Services, request: ListTransactionsRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the transaction coordinator, which returns COORDINATOR_LOAD_IN_PROGRESS while any partition is loading."""
     services.transactions.list_transactions(request, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
-
-
-def error_response(request: ListTransactionsRequest, error: ApiError, version: int) -> ListTransactionsResponse:
-    """Builds an error response."""
-    return ListTransactionsResponse(error_code=error.code)

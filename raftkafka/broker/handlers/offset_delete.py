@@ -5,18 +5,12 @@
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.messages.offset_delete import OffsetDeleteRequest, OffsetDeleteResponse
+from raftkafka.protocol.messages.offset_delete import OffsetDeleteRequest
 
 
 def handle(services: Services, request: OffsetDeleteRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     services.groups.offset_delete(request, context, respond)
-
-
-def error_response(request: OffsetDeleteRequest, error: ApiError, version: int) -> OffsetDeleteResponse:
-    """Builds an error response."""
-    return OffsetDeleteResponse(error_code=error.code)

@@ -6,13 +6,6 @@
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError
 from raftkafka.broker.requests.forwarding import forward
-from raftkafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest, RemoveRaftVoterResponse
 
 handle = forward
-
-
-def error_response(request: RemoveRaftVoterRequest, error: ApiError, version: int) -> RemoveRaftVoterResponse:
-    """Builds an error response."""
-    return RemoveRaftVoterResponse(error_code=error.code, error_message=error.message or None)

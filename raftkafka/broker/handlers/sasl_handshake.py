@@ -9,7 +9,7 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
+from raftkafka.protocol.messages.sasl_handshake import SaslHandshakeRequest
 
 NOT_A_SASL_LISTENER = "This listener does not use SASL. Set security.protocol=PLAINTEXT or SSL on the client."
 
@@ -17,8 +17,3 @@ NOT_A_SASL_LISTENER = "This listener does not use SASL. Set security.protocol=PL
 def handle(services: Services, request: SaslHandshakeRequest, context: RequestContext, respond: Respond) -> None:
     """Rejects the request, because this listener does not use SASL."""
     raise ApiError(ErrorCode.ILLEGAL_SASL_STATE, NOT_A_SASL_LISTENER)
-
-
-def error_response(request: SaslHandshakeRequest, error: ApiError, version: int) -> SaslHandshakeResponse:
-    """Builds an error response."""
-    return SaslHandshakeResponse(error_code=error.code)

@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError
 from raftkafka.broker.authorization.records import share_read_check
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.handlers.share_fetch import add_leader_hints
@@ -27,8 +26,3 @@ def handle(services: Services, request: ShareAcknowledgeRequest, context: Reques
     services.share.leader.acknowledge(
         request, respond.later(send_response), context.instant, connection=context.connection, authorize=share_read_check(services, context)
     )
-
-
-def error_response(request: ShareAcknowledgeRequest, error: ApiError, version: int) -> ShareAcknowledgeResponse:
-    """Builds an error response."""
-    return ShareAcknowledgeResponse(error_code=error.code, error_message=error.message or None)

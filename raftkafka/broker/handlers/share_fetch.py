@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey, TopicId
 from raftkafka.broker.authorization.records import disconnect_if_acls_stale, share_read_check
 from raftkafka.broker.handlers.fetch import apply_fetch_quota
@@ -49,11 +49,6 @@ def handle(services: Services, request: ShareFetchRequest, context: RequestConte
         room=room,
         authorize=share_read_check(services, context),
     )
-
-
-def error_response(request: ShareFetchRequest, error: ApiError, version: int) -> ShareFetchResponse:
-    """Builds an error response."""
-    return ShareFetchResponse(error_code=error.code, error_message=error.message or None)
 
 
 def add_leader_hints(services: Services, response: Any, messages: Any, listener: str) -> None:

@@ -11,18 +11,13 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.controller.admin.feature_control import SHARE_VERSION
-from raftkafka.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse
+from raftkafka.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 
 
 def handle(services: Services, request: ShareGroupHeartbeatRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     require_share_groups(services)
     services.groups.share_group_heartbeat(request, context, respond)
-
-
-def error_response(request: ShareGroupHeartbeatRequest, error: ApiError, version: int) -> ShareGroupHeartbeatResponse:
-    """Builds an error response."""
-    return ShareGroupHeartbeatResponse(error_code=error.code, error_message=error.message or None)
 
 
 def require_share_groups(services: Services) -> None:

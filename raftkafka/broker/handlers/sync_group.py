@@ -5,18 +5,12 @@
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
+from raftkafka.protocol.messages.sync_group import SyncGroupRequest
 
 
 def handle(services: Services, request: SyncGroupRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     services.groups.sync_group(request, context, respond)
-
-
-def error_response(request: SyncGroupRequest, error: ApiError, version: int) -> SyncGroupResponse:
-    """Builds an error response."""
-    return SyncGroupResponse(error_code=error.code)

@@ -13,43 +13,23 @@ import attrs
 from raftkafka.base.errors import DecodeError, ErrorCode
 from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.coordinator.share_states import DeliveryState, ShareStateRequest, ShareStateRequests, ShareStateResult, StateApi, StateBatch
-from raftkafka.protocol.messages import (
-    delete_share_group_state,
-    initialize_share_group_state,
-    read_share_group_state,
-    read_share_group_state_summary,
-    write_share_group_state,
-)
+from raftkafka.protocol.messages import read_share_group_state
 from raftkafka.protocol.registry import APIS
-from raftkafka.protocol.schema import field_specs
-
-_REQUEST_CLASSES: Mapping[StateApi, tuple[type[Any], type[Any]]] = {
-    StateApi.INITIALIZE: (initialize_share_group_state.InitializeStateData, initialize_share_group_state.PartitionData),
-    StateApi.READ: (read_share_group_state.ReadStateData, read_share_group_state.PartitionData),
-    StateApi.WRITE: (write_share_group_state.WriteStateData, write_share_group_state.PartitionData),
-    StateApi.DELETE: (delete_share_group_state.DeleteStateData, delete_share_group_state.PartitionData),
-    StateApi.SUMMARIZE: (read_share_group_state.ReadStateData, read_share_group_state.PartitionData),
-}
-"""The classes of a topic and of a partition in the request of each API."""
-_RESPONSE_CLASSES: Mapping[StateApi, tuple[type[Any], type[Any]]] = {
-    StateApi.INITIALIZE: (write_share_group_state.WriteStateResult, write_share_group_state.PartitionResult),
-    StateApi.READ: (read_share_group_state.ReadStateResult, read_share_group_state.PartitionResult),
-    StateApi.WRITE: (write_share_group_state.WriteStateResult, write_share_group_state.PartitionResult),
-    StateApi.DELETE: (write_share_group_state.WriteStateResult, write_share_group_state.PartitionResult),
-    StateApi.SUMMARIZE: (read_share_group_state_summary.ReadStateSummaryResult, read_share_group_state_summary.PartitionResult),
-}
+from raftkafka.protocol.schema import Array, field_specs
 
 Results = Mapping[PartitionKey, ShareStateResult]
 
 
 def request_of(api: StateApi, group_id: str, requests: ShareStateRequests) -> Any:
     """Builds the request message of an API."""
-    return APIS[api].request(group_id=group_id, topics=_grouped(requests, *_REQUEST_CLASSES[api]))
+    request_class = APIS[api].request
+    return request_class(group_id=group_id, topics=_grouped(requests, _element_class(request_class, "topics")))
 
 
 def response_of(api: StateApi, results: Results) -> Any:
     """Builds the response message of an API."""
-    return APIS[api].response(results=_grouped(results, *_RESPONSE_CLASSES[api]))
+    response_class = APIS[api].response
+    return response_class(results=_grouped(results, _element_class(response_class, "results")))
 
 
 def requests_in(request: Any) -> dict[PartitionKey, ShareStateRequest]:
@@ -71,6 +51,13 @@ def results_in(response: Any) -> dict[PartitionKey, ShareStateResult]:
     return results
 
 
+def _element_class(cls: type[Any], field: str) -> Any:
+    """Returns the class of the elements of a message's list field."""
+    array = field_specs(cls)[field].wire_type
+    assert isinstance(array, Array)
+    return array.element
+
+
 def _writer(cls: type[Any]) -> Callable[[int, Any], Any]:
     """Returns a function that builds the message of one partition."""
     names = field_specs(cls).keys() - {"partition", "state_batches"}
@@ -89,8 +76,8 @@ def _writer(cls: type[Any]) -> Callable[[int, Any], Any]:
     return write
 
 
-def _grouped(values: Mapping[PartitionKey, Any], topic_class: type[Any], partition_class: type[Any]) -> list[Any]:
-    write = _writer(partition_class)
+def _grouped(values: Mapping[PartitionKey, Any], topic_class: type[Any]) -> list[Any]:
+    write = _writer(_element_class(topic_class, "partitions"))
     topics: dict[TopicId, list[Any]] = {}
     for key, value in values.items():
         topics.setdefault(key.topic_id, []).append(write(key.partition, value))

@@ -8,18 +8,15 @@ from __future__ import annotations
 
 from raftkafka.metadata.config_defs import TOPIC_DEFS
 from raftkafka.protocol.api_keys import ApiKey
-from raftkafka.protocol.messages.alter_partition_reassignments import (
-    AlterPartitionReassignmentsRequest,
-    ReassignablePartition,
-    ReassignableTopic,
-)
 from raftkafka.simulation.client import RequestLost
 from raftkafka.simulation.cluster import SimCluster
 from raftkafka.simulation.cluster_queries import newest_image, partitions_of
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.faults.settings import ACKS, ACKS_VALUES, REPLICATION_FACTOR
 from raftkafka.simulation.workload.clients import Clients
+from raftkafka.simulation.workload.metadata_cache import partition_named
 from raftkafka.simulation.workload.recording import error_name
+from raftkafka.simulation.workload.requests import reassignment_request
 from raftkafka.simulation.world import World
 
 TIMEOUT_MS = 3_000
@@ -51,16 +48,13 @@ class Reconfiguration:
         """Reassigns each partition to `factor` replicas, preferring its current ones."""
         client, members = self._world.add_client(), [int(name[1:]) for name in self._world.members]
         while True:
-            topics: dict[str, list[ReassignablePartition]] = {}
+            targets = {}
             image = newest_image(self._world)
             for name, partition in partitions_of(image) if image is not None else ():
-                topic, _, number = name.rpartition("-")
-                if topic in self._clients.topics:
-                    wanted = list(dict.fromkeys([*partition.replicas, *members]))[:factor]
-                    topics.setdefault(topic, []).append(ReassignablePartition(partition_index=int(number), replicas=wanted))
-            request = AlterPartitionReassignmentsRequest(
-                timeout_ms=TIMEOUT_MS, topics=[ReassignableTopic(name=name, partitions=partitions) for name, partitions in topics.items()]
-            )
+                topic_partition = partition_named(name)
+                if topic_partition.topic in self._clients.topics:
+                    targets[topic_partition] = list(dict.fromkeys([*partition.replicas, *members]))[:factor]
+            request = reassignment_request(targets.items(), timeout_ms=TIMEOUT_MS)
             try:
                 response = await client.call_any_broker(ApiKey.ALTER_PARTITION_REASSIGNMENTS, request)
             except RequestLost:

@@ -22,21 +22,16 @@ from raftkafka.metadata import control_messages as control
 from raftkafka.metadata.configs import CLUSTER_DEFAULT, ResourceType
 from raftkafka.metadata.image import ImageEntry, MetadataImage, PartitionRegistration
 from raftkafka.metadata.records import decode_batch
-from raftkafka.protocol.messages.alter_partition_reassignments import (
-    AlterPartitionReassignmentsRequest,
-    ReassignablePartition,
-    ReassignableTopic,
-)
 from raftkafka.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from raftkafka.protocol.messages.delete_topics import DeleteTopicsRequest
 from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest
-from raftkafka.protocol.messages.incremental_alter_configs import AlterableConfig, AlterConfigsResource, IncrementalAlterConfigsRequest
 from raftkafka.protocol.messages.unregister_broker import UnregisterBrokerRequest
 from raftkafka.simulation.components import controller_checks as checks
 from raftkafka.simulation.components.security_requests import SecurityRequests
 from raftkafka.simulation.components.walk import Walk, require, require_equal
 from raftkafka.simulation.invariants.metadata import text_of
+from raftkafka.simulation.workload.requests import alter_configs_request, reassignment_request
 
 STEPS = 100
 CLUSTER_ID = "searched-cluster"
@@ -47,7 +42,6 @@ PARTITION_COUNTS = (*[2] * 12, *[6] * 8, 40, 40, 300)
 """The most partitions that one request creates. Each seed picks one."""
 FEW_PARTITIONS = 6
 SETTLING_ROUNDS = 40
-SET, DELETE = 0, 1
 
 
 def run_seed(seed: int, disabled_rules: Rules) -> None:
@@ -444,8 +438,7 @@ class ControllerSearch:
             partition = topic.partitions[index]
             cancels = (partition.adding_replicas or partition.removing_replicas) and self._walk.chance(0.5)
             targets[index] = None if cancels else [*self._rng.sample(self._nodes, self._rng.choice((1, 2, 3, 3)))]
-        partitions = [ReassignablePartition(partition_index=index, replicas=replicas) for index, replicas in targets.items()]
-        request = AlterPartitionReassignmentsRequest(timeout_ms=0, topics=[ReassignableTopic(name=topic.name, partitions=partitions)])
+        request = reassignment_request([((topic.name, index), replicas) for index, replicas in targets.items()], timeout_ms=0)
         self._send(request, f"topic {topic.name} is reassigned: {targets}")
         for index, target in targets.items():
             old, new = topic.partitions[index], self._image.topics.by_name[topic.name].partitions[index]
@@ -473,10 +466,9 @@ class ControllerSearch:
             )
             value = None if resource in topics and self._walk.chance(0.3) else rng.choice(values)
             wanted[resource] = {key: text for key, text in {**self._image.configs.get(*resource), name: value}.items() if text is not None}
-            config = AlterableConfig(name=name, config_operation=DELETE if value is None else SET, value=value)
-            changes.append(AlterConfigsResource(resource_type=resource[0], resource_name=resource[1], configs=[config]))
+            changes.append((*resource, {name: value}))
         text = ", ".join(f"{name or 'the cluster'} {configs}" for (_, name), configs in wanted.items())
-        self._send(IncrementalAlterConfigsRequest(resources=changes), f"the configs become: {text}")
+        self._send(alter_configs_request(*changes), f"the configs become: {text}")
         require_equal({each: dict(self._image.configs.get(*each)) for each in wanted}, wanted, "configs", "the configs of")
 
     def _change_security(self) -> None:

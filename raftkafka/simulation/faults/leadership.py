@@ -21,11 +21,6 @@ from raftkafka.controller.policy import TopicPolicy
 from raftkafka.faults.kinds import ALL
 from raftkafka.metadata.image import MetadataImage, PartitionRegistration
 from raftkafka.protocol.api_keys import ApiKey
-from raftkafka.protocol.messages.alter_partition_reassignments import (
-    AlterPartitionReassignmentsRequest,
-    ReassignablePartition,
-    ReassignableTopic,
-)
 from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 from raftkafka.simulation.client import RequestLost
 from raftkafka.simulation.cluster_queries import machine_of, newest_image, running_nodes
@@ -34,6 +29,7 @@ from raftkafka.simulation.faults.targets import Partitions, find_target
 from raftkafka.simulation.faults.values import ACTIONS, Fault, Undo, skipped
 from raftkafka.simulation.partition_moves import RequestedReplicas
 from raftkafka.simulation.workload.recording import error_name
+from raftkafka.simulation.workload.requests import reassignment_request
 from raftkafka.simulation.world import World
 
 TIMEOUT_MS = 200
@@ -189,14 +185,11 @@ class _Move:
         return False
 
     async def _assign(self, assignment: Assignment) -> bool:
-        by_topic: dict[str, list[ReassignablePartition]] = {}
         requests = []
         for name, replicas in assignment.items():
-            by_topic.setdefault(name.topic, []).append(ReassignablePartition(partition_index=name.partition, replicas=list(replicas)))
             requests.append(RequestedReplicas(replicas=frozenset(replicas)))
             self._world.partition_moves.requested.setdefault(name, []).append(requests[-1])
-        topics = [ReassignableTopic(name=topic, partitions=partitions) for topic, partitions in by_topic.items()]
-        request = AlterPartitionReassignmentsRequest(timeout_ms=TIMEOUT_MS, topics=topics)
+        request = reassignment_request(assignment.items(), timeout_ms=TIMEOUT_MS)
         response = await self._client.call_any_broker(ApiKey.ALTER_PARTITION_REASSIGNMENTS, request)
         if not response.error_code:
             for each in requests:

@@ -36,6 +36,7 @@ from raftkafka.simulation.invariants.share_checker import ShareMemberChecker, Sh
 from raftkafka.simulation.invariants.transaction_checker import TransactionChecker
 from raftkafka.simulation.machine import Machine, SimProcess
 from raftkafka.simulation.workload.clients import Clients
+from raftkafka.simulation.workload.metadata_cache import partition_named
 from raftkafka.simulation.world import World
 from raftkafka.storage.bounds_file import BOUNDS_FILE
 
@@ -99,12 +100,7 @@ class Invariants:
         recording.on_offset_fetch = checker.check_fetched_offsets
         if clients.shares is not None:
             clients.shares.deliveries.listener = ShareMemberChecker(checker, self._shares)
-
-        def expired(name: str, offset: int) -> None:
-            topic, _, index = name.rpartition("-")
-            recording.expired((topic, int(index)), offset)
-
-        self.memory.expired = expired
+        self.memory.expired = lambda name, offset: recording.expired(partition_named(name), offset)
 
     def _check_event(self, name: str, event: ObservedEvent) -> None:
         if event.kind not in ("log-offline", "log-damaged"):

@@ -18,11 +18,6 @@ from raftkafka.protocol.messages.create_topics import (
     CreatableTopicConfig,
     CreateTopicsRequest,
 )
-from raftkafka.protocol.messages.incremental_alter_configs import (
-    AlterableConfig,
-    AlterConfigsResource,
-    IncrementalAlterConfigsRequest,
-)
 from raftkafka.simulation.client import GUEST, SimClient
 from raftkafka.simulation.preload import ARCHIVE, UNUSED_TOPIC_ID, PreloadSettings
 from raftkafka.simulation.workload.admin.acl_client import AclClient
@@ -50,6 +45,7 @@ from raftkafka.simulation.workload.producers.producer import Producer
 from raftkafka.simulation.workload.producers.skew import Skew
 from raftkafka.simulation.workload.producers.unusual_batches import UnusualBatches
 from raftkafka.simulation.workload.recording import Recording, error_name
+from raftkafka.simulation.workload.requests import alter_configs_request
 from raftkafka.simulation.workload.settings import TIMEOUT_MS, VARIED_TIMEOUTS_MS, Style, WorkloadSettings, draw_producer_style, draw_style
 from raftkafka.simulation.workload.share.clients import ShareClients
 from raftkafka.simulation.workload.transactions.ledger_clients import LedgerClients
@@ -63,8 +59,6 @@ GROUP_PARTITIONS = 2
 """The partition count of `__consumer_offsets`, as configured in `simulation.cluster`."""
 CREATE_TIMEOUT_MS = 3_000
 ACKS_ALL = -1
-SET = 0
-"""The SET operation of IncrementalAlterConfigs."""
 MS_PER_SECOND = 1_000
 PIPELINE_SEND_LOOPS = 6
 """Send loops per partition, which keep a pipelining producer sending while it waits for responses."""
@@ -251,12 +245,7 @@ class Clients:
     async def configure_topics(self, key: str, value: str) -> None:
         """Sets a config on every topic of the workload, and retries until that succeeds."""
         client = self._world.add_client()
-        config = AlterableConfig(name=key, config_operation=SET, value=value)
-        request = IncrementalAlterConfigsRequest(
-            resources=[
-                AlterConfigsResource(resource_type=ResourceType.TOPIC, resource_name=topic, configs=[config]) for topic in self.topics
-            ]
-        )
+        request = alter_configs_request(*((ResourceType.TOPIC, topic, {key: value}) for topic in self.topics))
         while True:
             response = await client.call_with_retries(ApiKey.INCREMENTAL_ALTER_CONFIGS, request)
             codes = [each.error_code for each in response.responses]

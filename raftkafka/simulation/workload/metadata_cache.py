@@ -12,7 +12,7 @@ from typing import Any
 import attrs
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.base.ids import ZERO_ID
+from raftkafka.base.ids import ZERO_ID, TopicPartition
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.fetch_codec import FetchPartition
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic
@@ -26,6 +26,12 @@ TopicAndPartition = tuple[str, int]
 def partition_name(topic_partition: TopicAndPartition) -> str:
     """Returns the partition's name as used in the history, such as `orders-0`."""
     return f"{topic_partition[0]}-{topic_partition[1]}"
+
+
+def partition_named(name: str) -> TopicPartition:
+    """Returns the partition with a name such as `orders-0`."""
+    topic, _, partition = name.rpartition("-")
+    return TopicPartition(topic, int(partition))
 
 
 @attrs.frozen

@@ -13,10 +13,10 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.controller.policy import MIN_INSYNC_REPLICAS
 from raftkafka.metadata.configs import CLUSTER_DEFAULT, ResourceType
 from raftkafka.protocol.api_keys import ApiKey
-from raftkafka.protocol.messages.incremental_alter_configs import AlterableConfig, AlterConfigsResource, IncrementalAlterConfigsRequest
 from raftkafka.simulation.client import Address, RequestLost
 from raftkafka.simulation.cluster_queries import newest_image
 from raftkafka.simulation.workload.recording import Recording, error_name
+from raftkafka.simulation.workload.requests import alter_configs_request
 from raftkafka.simulation.workload.settings import WorkloadSettings
 from raftkafka.simulation.world import CLIENT_PORT, World
 
@@ -53,7 +53,6 @@ BROKER_CONFIGS: Values = {
 }
 GROUP_CONFIGS: Values = {"consumer.assignment.interval.ms": ("0", "300", None)}
 
-SET, DELETE = 0, 1
 WATCH_INTERVAL_MS = 200
 EXPECTED_ERRORS = (ErrorCode.NONE, ErrorCode.REQUEST_TIMED_OUT, ErrorCode.NOT_CONTROLLER, ErrorCode.BROKER_ID_NOT_REGISTERED)
 
@@ -116,12 +115,7 @@ class ConfigAdmin:
             await heap.sleep(WATCH_INTERVAL_MS)
 
     async def _alter(self, resource: Resource, values: Mapping[str, str | None]) -> None:
-        configs = [
-            AlterableConfig(name=name, config_operation=DELETE if value is None else SET, value=value) for name, value in values.items()
-        ]
-        request = IncrementalAlterConfigsRequest(
-            resources=[AlterConfigsResource(resource_type=resource.type, resource_name=resource.name, configs=configs)]
-        )
+        request = alter_configs_request((resource.type, resource.name, values))
         try:
             if resource.type is ResourceType.BROKER and resource.name != CLUSTER_DEFAULT:
                 response = await self._client.call(Address(f"n{resource.name}", CLIENT_PORT), ApiKey.INCREMENTAL_ALTER_CONFIGS, request)

@@ -15,14 +15,10 @@ from raftkafka.metadata.configs import CLUSTER_DEFAULT, ResourceType
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.alter_client_quotas import AlterClientQuotasRequest, EntityData, EntryData, OpData
 from raftkafka.protocol.messages.describe_client_quotas import DescribeClientQuotasRequest
-from raftkafka.protocol.messages.incremental_alter_configs import (
-    AlterableConfig,
-    AlterConfigsResource,
-    IncrementalAlterConfigsRequest,
-)
 from raftkafka.simulation.client import RequestLost
 from raftkafka.simulation.workload.admin.periodic import PeriodicClient
 from raftkafka.simulation.workload.recording import error_name
+from raftkafka.simulation.workload.requests import alter_configs_request
 
 ENTITIES = (CLIENT_ID, USER)
 """A client id quota applies to each client separately. A user quota is shared by all clients, because they do not authenticate."""
@@ -33,7 +29,6 @@ RATES = {
 }
 BROKER_CONFIGS = {"log.segment.bytes": "2000000", "log.index.interval.bytes": "100", "log.flush.interval.messages": "3"}
 """Dynamic broker configs that change a broker's behaviour in ways that clients cannot observe."""
-SET, DELETE = 0, 1
 
 Quota = tuple[str, str]
 """An (entity type, quota key) pair."""
@@ -64,12 +59,9 @@ class QuotaAdmin(PeriodicClient):
         rng = self._client.rng
         name = rng.choice(list(BROKER_CONFIGS))
         value = rng.choice((BROKER_CONFIGS[name], None))
-        config = AlterableConfig(name=name, config_operation=DELETE if value is None else SET, value=value)
-        resource = AlterConfigsResource(resource_type=ResourceType.BROKER, resource_name=CLUSTER_DEFAULT, configs=[config])
+        request = alter_configs_request((ResourceType.BROKER, CLUSTER_DEFAULT, {name: value}))
         try:
-            response = await self._client.call_any_broker(
-                ApiKey.INCREMENTAL_ALTER_CONFIGS, IncrementalAlterConfigsRequest(resources=[resource])
-            )
+            response = await self._client.call_any_broker(ApiKey.INCREMENTAL_ALTER_CONFIGS, request)
         except RequestLost:
             return
         self._note(f"{name}={value} for all brokers", response.responses[0].error_code)

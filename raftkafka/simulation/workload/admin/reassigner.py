@@ -23,24 +23,16 @@ from raftkafka.base.observed import ObservedEvent
 from raftkafka.base.texts import phrase
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.protocol.api_keys import ApiKey
-from raftkafka.protocol.messages.alter_partition_reassignments import (
-    AlterPartitionReassignmentsRequest,
-    ReassignablePartition,
-    ReassignableTopic,
-)
 from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest
-from raftkafka.protocol.messages.incremental_alter_configs import (
-    AlterableConfig,
-    AlterConfigsResource,
-    IncrementalAlterConfigsRequest,
-)
+from raftkafka.protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from raftkafka.replication.throttle import FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS
 from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.cluster_queries import node_id_of
 from raftkafka.simulation.workload.admin.periodic import PeriodicClient
-from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
+from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name, partition_named
 from raftkafka.simulation.workload.recording import Recording, error_name
+from raftkafka.simulation.workload.requests import alter_configs_request, reassignment_request
 from raftkafka.simulation.world import World
 
 TIMEOUT_MS = 3_000
@@ -48,7 +40,6 @@ TIMEOUTS_MS = (20, TIMEOUT_MS)
 """How long the controller waits for all brokers to learn of a reassignment. With the short timeout, the next one may arrive
 before they do.
 """
-SET, DELETE = 0, 1
 RATES = ("20000", "200000", None)
 """Throttle rates in bytes per second. None removes the throttle."""
 GROUPS_TOPIC = "__consumer_offsets"
@@ -136,11 +127,9 @@ class Reassigner(PeriodicClient):
         """Sets a broker's throttle rate, and returns whether that definitely succeeded. Throttles must be removed at the end, because a
         rate may be below the produce rate.
         """
-        resources = throttle_resources(node_id, rate, list(dict.fromkeys(topic for topic, _ in self._topic_partitions)))
+        request = throttle_request(node_id, rate, list(dict.fromkeys(topic for topic, _ in self._topic_partitions)))
         try:
-            response = await self._client.call_any_broker(
-                ApiKey.INCREMENTAL_ALTER_CONFIGS, IncrementalAlterConfigsRequest(resources=resources)
-            )
+            response = await self._client.call_any_broker(ApiKey.INCREMENTAL_ALTER_CONFIGS, request)
         except RequestLost:
             return False
         codes = [each.error_code for each in response.responses]
@@ -160,11 +149,7 @@ class Reassigner(PeriodicClient):
         return rng.sample(list(self._topic_partitions), rng.randint(1, min(3, len(self._topic_partitions))))
 
     async def _alter(self, message_id: str, targets: dict[TopicAndPartition, list[int] | None]) -> None:
-        by_topic: dict[str, list[ReassignablePartition]] = {}
-        for (topic, partition), replicas in targets.items():
-            by_topic.setdefault(topic, []).append(ReassignablePartition(partition_index=partition, replicas=replicas))
-        topics = [ReassignableTopic(name=topic, partitions=partitions) for topic, partitions in by_topic.items()]
-        request = AlterPartitionReassignmentsRequest(timeout_ms=self._client.rng.choice(TIMEOUTS_MS), topics=topics)
+        request = reassignment_request(targets.items(), timeout_ms=self._client.rng.choice(TIMEOUTS_MS))
         text = ", ".join(
             partition_name(topic_partition) + (f" to {replicas}" if replicas else "") for topic_partition, replicas in targets.items()
         )
@@ -199,8 +184,7 @@ class Reassigner(PeriodicClient):
     def on_event(self, who: str, what: ObservedEvent) -> None:
         """Stops checking a partition when the controller moves one of its replicas on its own."""
         if what.kind == "replica-moving":
-            topic, _, partition = str(what.fields["partition"]).rpartition("-")
-            topic_partition = topic, int(partition)
+            topic_partition = partition_named(str(what.fields["partition"]))
             self._accepted.pop(topic_partition, None)
             self._moved_us[topic_partition] = self._client.heap.now_us
 
@@ -240,14 +224,10 @@ class Reassigner(PeriodicClient):
                 )
 
 
-def throttle_resources(node_id: int, rate: str | None, topics: Sequence[str]) -> list[AlterConfigsResource]:
+def throttle_request(node_id: int, rate: str | None, topics: Sequence[str]) -> IncrementalAlterConfigsRequest:
     """Returns the config changes that throttle a broker's out-of-sync replicas of these topics, or that remove the throttle if `rate` is
     None.
     """
-    operation = SET if rate else DELETE
-    rates = [AlterableConfig(name=name, config_operation=operation, value=rate) for name in (LEADER_RATE, FOLLOWER_RATE)]
-    replicas = [AlterableConfig(name=name, config_operation=SET, value="*") for name in (LEADER_REPLICAS, FOLLOWER_REPLICAS)]
-    return [
-        AlterConfigsResource(resource_type=ResourceType.BROKER, resource_name=str(node_id), configs=rates),
-        *(AlterConfigsResource(resource_type=ResourceType.TOPIC, resource_name=topic, configs=replicas) for topic in topics),
-    ]
+    rates = {LEADER_RATE: rate, FOLLOWER_RATE: rate}
+    replicas = {LEADER_REPLICAS: "*", FOLLOWER_REPLICAS: "*"}
+    return alter_configs_request((ResourceType.BROKER, str(node_id), rates), *((ResourceType.TOPIC, topic, replicas) for topic in topics))

@@ -18,23 +18,20 @@ from typing import Any
 import attrs
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.base.ids import NodeId, PartitionKey, TopicId, TopicPartition
+from raftkafka.base.ids import NodeId, PartitionKey, TopicId
 from raftkafka.base.texts import phrase
 from raftkafka.controller.balancing.replica_balance import drain, fair_share
 from raftkafka.controller.balancing.replica_plan import PlacedBroker, PlacedPartition, ReplicaMove
 from raftkafka.protocol.api_keys import ApiKey
-from raftkafka.protocol.messages.alter_partition_reassignments import (
-    AlterPartitionReassignmentsRequest,
-    ReassignablePartition,
-    ReassignableTopic,
-)
-from raftkafka.protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest
+from raftkafka.protocol.messages.alter_partition_reassignments import AlterPartitionReassignmentsRequest
 from raftkafka.protocol.messages.list_partition_reassignments import ListPartitionReassignmentsRequest, OngoingPartitionReassignment
 from raftkafka.protocol.messages.metadata import MetadataRequest
 from raftkafka.simulation.client import Address, RequestLost, SimClient
 from raftkafka.simulation.partition_moves import PartitionMoves, RequestedReplicas
-from raftkafka.simulation.workload.admin.reassigner import throttle_resources
+from raftkafka.simulation.workload.admin.reassigner import throttle_request
+from raftkafka.simulation.workload.metadata_cache import partition_named
 from raftkafka.simulation.workload.recording import Recording, error_name
+from raftkafka.simulation.workload.requests import reassignment_request
 from raftkafka.simulation.world import CLIENT_PORT
 
 TIMEOUT_MS = 2_000
@@ -87,7 +84,7 @@ class ReplicaMover:
             await self._client.heap.sleep(POLL_INTERVAL_MS)
 
     def _may_be_resized(self, name: str) -> bool:
-        return self._partition_moves.may_be_resized(_topic_partition(name))
+        return self._partition_moves.may_be_resized(partition_named(name))
 
     async def _read_placement(self) -> Placement:
         request = MetadataRequest(topics=None, allow_auto_topic_creation=False)
@@ -170,12 +167,8 @@ class ReplicaMover:
 
     async def _begin(self, moves: Sequence[ReplicaMove], *, may_resize: bool = False) -> None:
         """Submits one batch of reassignments. Rejected partitions are not retried here; the caller may plan them again."""
-        by_topic: dict[str, list[ReassignablePartition]] = {}
-        for move in moves:
-            partition = ReassignablePartition(partition_index=move.key.partition, replicas=list(move.new_replicas))
-            by_topic.setdefault(move.name.rpartition("-")[0], []).append(partition)
-        topics = [ReassignableTopic(name=topic, partitions=partitions) for topic, partitions in by_topic.items()]
-        request = AlterPartitionReassignmentsRequest(timeout_ms=TIMEOUT_MS, allow_replication_factor_change=may_resize, topics=topics)
+        targets = [(partition_named(move.name), move.new_replicas) for move in moves]
+        request = reassignment_request(targets, timeout_ms=TIMEOUT_MS, may_resize=may_resize)
         while (response := await self._try_to_reassign(request, moves)) is None:
             await self._client.retry_pause()
         codes = [each.error_code for topic in response.responses for each in topic.partitions]
@@ -186,7 +179,7 @@ class ReplicaMover:
         """Sends the request once and records its targets. Returns the response, or None if the outcome is unknown."""
         targets = {move.name: RequestedReplicas(replicas=frozenset(move.new_replicas)) for move in moves}
         for name, target in targets.items():
-            self._partition_moves.requested_by_scaler.setdefault(_topic_partition(name), []).append(target)
+            self._partition_moves.requested_by_scaler.setdefault(partition_named(name), []).append(target)
         try:
             response = await self._client.call_any_broker(ApiKey.ALTER_PARTITION_REASSIGNMENTS, request)
         except RequestLost:
@@ -215,7 +208,7 @@ class ReplicaMover:
         """Sets or removes the throttle by contacting each broker directly. Skips brokers that have been decommissioned."""
         for node_id in nodes:
             address = Address(f"n{node_id}", CLIENT_PORT)
-            request = IncrementalAlterConfigsRequest(resources=throttle_resources(node_id, rate, topics))
+            request = throttle_request(node_id, rate, topics)
             codes = ""
             while address in self._client.bootstrap and not codes:
                 try:
@@ -230,11 +223,6 @@ class ReplicaMover:
 
     def _note(self, text: str) -> None:
         self._recording.note(self._client.name, text)
-
-
-def _topic_partition(name: str) -> TopicPartition:
-    topic, _, partition = name.rpartition("-")
-    return TopicPartition(topic, int(partition))
 
 
 def _target_of(reassignment: OngoingPartitionReassignment) -> set[int]:

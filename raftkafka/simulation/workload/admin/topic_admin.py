@@ -15,23 +15,19 @@ import attrs
 from jepsen_like.history import OpType
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.texts import phrase
+from raftkafka.metadata.configs import ResourceType
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from raftkafka.protocol.messages.delete_groups import DeleteGroupsRequest
 from raftkafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from raftkafka.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
-from raftkafka.protocol.messages.incremental_alter_configs import (
-    AlterableConfig,
-    AlterConfigsResource,
-    IncrementalAlterConfigsRequest,
-)
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.workload.admin.periodic import PeriodicClient
 from raftkafka.simulation.workload.recording import Recording, error_name
+from raftkafka.simulation.workload.requests import alter_configs_request
 
-TOPIC_RESOURCE, SET = 2, 0
 TIMEOUT_MS = 3_000
 CONFIG_KEY = "retention.ms"
 FIRST_RETENTION_MS = 600_000_000
@@ -134,10 +130,7 @@ class Admin(PeriodicClient):
 
     async def alter_config(self, topic: str) -> None:
         retention_ms = self._retention()
-        config = AlterableConfig(name=CONFIG_KEY, config_operation=SET, value=str(retention_ms))
-        request = IncrementalAlterConfigsRequest(
-            resources=[AlterConfigsResource(resource_type=TOPIC_RESOURCE, resource_name=topic, configs=[config])]
-        )
+        request = alter_configs_request((ResourceType.TOPIC, topic, {CONFIG_KEY: str(retention_ms)}))
         await self._change(
             "alter-config",
             {"topic": topic, CONFIG_KEY: retention_ms},
@@ -149,7 +142,7 @@ class Admin(PeriodicClient):
 
     async def describe_config(self, topic: str) -> None:
         """Describes a topic's config. The response is recorded but not checked, because the broker's metadata may be stale."""
-        resource = DescribeConfigsResource(resource_type=TOPIC_RESOURCE, resource_name=topic, configuration_keys=[CONFIG_KEY])
+        resource = DescribeConfigsResource(resource_type=ResourceType.TOPIC, resource_name=topic, configuration_keys=[CONFIG_KEY])
         await self._request(
             "describe-config",
             {"topic": topic},
@@ -252,7 +245,7 @@ class Admin(PeriodicClient):
 
     async def _state_of(self, topic: str) -> TopicState:
         request = MetadataRequest(topics=[MetadataRequestTopic(name=topic)], allow_auto_topic_creation=False)
-        resource = DescribeConfigsResource(resource_type=TOPIC_RESOURCE, resource_name=topic, configuration_keys=[CONFIG_KEY])
+        resource = DescribeConfigsResource(resource_type=ResourceType.TOPIC, resource_name=topic, configuration_keys=[CONFIG_KEY])
         while True:
             try:
                 metadata = await self._client.call_any_broker(ApiKey.METADATA, request)

@@ -6,21 +6,15 @@ from collections.abc import Mapping, Sequence
 
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.protocol.api_keys import ApiKey
-from raftkafka.protocol.messages.incremental_alter_configs import (
-    AlterableConfig,
-    AlterConfigsResource,
-    IncrementalAlterConfigsRequest,
-)
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording
+from raftkafka.simulation.workload.requests import alter_configs_request
 from raftkafka.simulation.workload.settings import WorkloadSettings
 from raftkafka.simulation.workload.share.deliveries import ShareDeliveries
 from raftkafka.simulation.workload.share.member import ShareMember
 from raftkafka.simulation.world import World
 
 GROUP = "workers"
-SET = 0
-"""The SET operation of IncrementalAlterConfigs."""
 
 
 class ShareClients:
@@ -39,9 +33,7 @@ class ShareClients:
         if self._settings.share_start_ms:
             return
         client = self._world.add_client()
-        setting = AlterableConfig(name="share.auto.offset.reset", config_operation=SET, value="earliest")
-        resource = AlterConfigsResource(resource_type=ResourceType.GROUP, resource_name=GROUP, configs=[setting])
-        request = IncrementalAlterConfigsRequest(resources=[resource])
+        request = alter_configs_request((ResourceType.GROUP, GROUP, {"share.auto.offset.reset": "earliest"}))
         await client.call_with_retries(
             ApiKey.INCREMENTAL_ALTER_CONFIGS, request, until=lambda response: not response.responses[0].error_code
         )

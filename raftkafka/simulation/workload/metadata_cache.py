@@ -16,8 +16,9 @@ from raftkafka.base.ids import ZERO_ID, TopicPartition
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.fetch_codec import FetchPartition
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic
-from raftkafka.simulation.client import Address, RequestLost, SimClient
+from raftkafka.simulation.client import REQUEST_TIMEOUT_MS, Address, RequestLost, SimClient
 from raftkafka.simulation.events import Promise
+from raftkafka.simulation.workload.requests import list_offsets_request
 
 TopicAndPartition = tuple[str, int]
 """A topic name and a partition number."""
@@ -116,6 +117,25 @@ class MetadataCache:
             if leader is None:
                 await self._client.retry_pause()
         return leader
+
+    async def call_leader(
+        self, topic_partition: TopicAndPartition, leader: Leader, api_key: int, request: object, *, timeout_ms: int = REQUEST_TIMEOUT_MS
+    ) -> Any:
+        """Returns the leader's response. If there is none, invalidates the cached leader and returns None."""
+        try:
+            return await self._client.call(leader.address, api_key, request, timeout_ms=timeout_ms)
+        except RequestLost:
+            self.invalidate(topic_partition)
+            return None
+
+    async def find_offset(self, topic_partition: TopicAndPartition, leader: Leader, timestamp: int) -> int | None:
+        """Returns the partition's earliest or latest offset according to the leader, or None after an error."""
+        request = list_offsets_request(topic_partition, timestamp, leader_epoch=leader.epoch)
+        response = await self.call_leader(topic_partition, leader, ApiKey.LIST_OFFSETS, request)
+        if response is None or response.topics[0].partitions[0].error_code != ErrorCode.NONE:
+            self.invalidate(topic_partition)
+            return None
+        return int(response.topics[0].partitions[0].offset)
 
     async def refresh(self) -> None:
         """Refreshes the metadata from any broker. Leaders with a stale epoch are ignored."""

@@ -11,6 +11,7 @@ from raftkafka.protocol.messages.alter_partition_reassignments import (
     ReassignableTopic,
 )
 from raftkafka.protocol.messages.incremental_alter_configs import AlterableConfig, AlterConfigsResource, IncrementalAlterConfigsRequest
+from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 
 SET, DELETE = 0, 1
 """The operations of IncrementalAlterConfigs."""
@@ -40,3 +41,12 @@ def reassignment_request(
     return AlterPartitionReassignmentsRequest(
         timeout_ms=timeout_ms, allow_replication_factor_change=may_resize, topics=list(topics.values())
     )
+
+
+def list_offsets_request(
+    topic_partition: tuple[str, int], timestamp: int, *, leader_epoch: int = -1, isolation_level: int = 0
+) -> ListOffsetsRequest:
+    """Returns a consumer's request for one offset of a partition."""
+    topic, partition = topic_partition
+    wanted = ListOffsetsPartition(partition_index=partition, current_leader_epoch=leader_epoch, timestamp=timestamp)
+    return ListOffsetsRequest(replica_id=-1, isolation_level=isolation_level, topics=[ListOffsetsTopic(name=topic, partitions=[wanted])])

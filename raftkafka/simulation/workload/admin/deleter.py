@@ -15,7 +15,6 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.texts import phrase
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.delete_records import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
-from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.workload.admin.periodic import PeriodicClient
 from raftkafka.simulation.workload.consumers.fetcher import EARLIEST, LATEST
@@ -46,29 +45,13 @@ class Deleter(PeriodicClient):
         leader = await self._metadata.find_leader(topic_partition)
         if leader is None:
             return
-        start_offset = await self._bound(topic_partition, leader, EARLIEST)
-        end_offset = await self._bound(topic_partition, leader, LATEST)
+        start_offset = await self._metadata.find_offset(topic_partition, leader, EARLIEST)
+        end_offset = await self._metadata.find_offset(topic_partition, leader, LATEST)
         if start_offset is None or end_offset is None or end_offset <= start_offset:
             return
         reach = end_offset - start_offset
         offset = start_offset + rng.choice((1, 1 + reach // 4, 1 + reach // 2, reach))
         await self._delete(topic_partition, leader, min(offset, end_offset))
-
-    async def _bound(self, topic_partition: TopicAndPartition, leader: Leader, which: int) -> int | None:
-        """Returns the partition's earliest or latest offset according to the leader, or None after an error."""
-        topic, partition = topic_partition
-        what = ListOffsetsPartition(partition_index=partition, current_leader_epoch=leader.epoch, timestamp=which)
-        request = ListOffsetsRequest(replica_id=-1, topics=[ListOffsetsTopic(name=topic, partitions=[what])])
-        try:
-            response = await self._client.call(leader.address, ApiKey.LIST_OFFSETS, request)
-        except RequestLost:
-            self._metadata.invalidate(topic_partition)
-            return None
-        found = response.topics[0].partitions[0]
-        if found.error_code != ErrorCode.NONE:
-            self._metadata.invalidate(topic_partition)
-            return None
-        return int(found.offset)
 
     async def _delete(self, topic_partition: TopicAndPartition, leader: Leader, offset: int) -> None:
         recording, (topic, partition) = self._recording, topic_partition

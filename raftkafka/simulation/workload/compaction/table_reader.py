@@ -9,21 +9,19 @@ Invariants
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.texts import joined, phrase
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.fetch_codec import FetchPartitionResult, FetchRequestData
-from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
-from raftkafka.simulation.client import RequestLost, SimClient
+from raftkafka.simulation.client import SimClient
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.workload.compaction.table import TABLE_TOPIC, Table
-from raftkafka.simulation.workload.metadata_cache import Leader, MetadataCache, TopicAndPartition, partition_name
+from raftkafka.simulation.workload.consumers.fetcher import EARLIEST, LATEST
+from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.storage.record_batch import batches, decode_records, validate
 
-EARLIEST, LATEST = -2, -1
 MAX_WAIT_MS = 300
 MAX_BYTES = 4_096
 """Fetches are small, so that producers and the log cleaner run between them."""
@@ -104,12 +102,10 @@ class TableReader:
             leader = await self._metadata.find_leader(topic_partition)
             if leader is None:
                 continue
-            part = ListOffsetsPartition(partition_index=topic_partition[1], current_leader_epoch=leader.epoch, timestamp=timestamp)
-            request = ListOffsetsRequest(replica_id=-1, topics=[ListOffsetsTopic(name=topic_partition[0], partitions=[part])])
-            response = await self._request(leader, ApiKey.LIST_OFFSETS, request)
-            if response is not None and response.topics[0].partitions[0].error_code == ErrorCode.NONE:
-                return int(response.topics[0].partitions[0].offset)
-            await self._back_off(topic_partition)
+            offset = await self._metadata.find_offset(topic_partition, leader, timestamp)
+            if offset is not None:
+                return offset
+            await self._client.retry_pause()
 
     async def _fetch(self, topic_partition: TopicAndPartition, position: int) -> FetchPartitionResult | None:
         leader = await self._metadata.find_leader(topic_partition)
@@ -117,7 +113,7 @@ class TableReader:
             return None
         part = self._metadata.fetch_partition(topic_partition, position, MAX_BYTES, leader_epoch=leader.epoch)
         request = FetchRequestData(partitions=[part], max_wait_ms=MAX_WAIT_MS, min_bytes=1, max_bytes=MAX_BYTES)
-        response = await self._request(leader, ApiKey.FETCH, request)
+        response = await self._metadata.call_leader(topic_partition, leader, ApiKey.FETCH, request)
         if response is None or response.error_code != ErrorCode.NONE or not response.partitions:
             await self._back_off(topic_partition)
             return None
@@ -126,12 +122,6 @@ class TableReader:
             await self._back_off(topic_partition)
             return None
         return result
-
-    async def _request(self, leader: Leader, api_key: int, request: object) -> Any:
-        try:
-            return await self._client.call(leader.address, api_key, request)
-        except RequestLost:
-            return None
 
     async def _back_off(self, topic_partition: TopicAndPartition) -> None:
         self._metadata.invalidate(topic_partition)

@@ -20,8 +20,7 @@ import attrs
 from raftkafka.base.errors import RETRIABLE, ErrorCode
 from raftkafka.base.texts import joined, phrase
 from raftkafka.protocol.api_keys import ApiKey
-from raftkafka.protocol.fetch_codec import FetchPartition, FetchPartitionResult, FetchRequestData, FetchResponseData
-from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
+from raftkafka.protocol.fetch_codec import FetchPartitionResult, FetchRequestData, FetchResponseData
 from raftkafka.protocol.messages.offset_for_leader_epoch import (
     OffsetForLeaderEpochRequest,
     OffsetForLeaderPartition,
@@ -33,6 +32,7 @@ from raftkafka.simulation.workload.consumers.fetch_session import FetchSession
 from raftkafka.simulation.workload.metadata_cache import Leader, MetadataCache, TopicAndPartition, partition_name
 from raftkafka.simulation.workload.producers.batch import identity_of, values_in
 from raftkafka.simulation.workload.recording import Recording, error_name
+from raftkafka.simulation.workload.requests import list_offsets_request
 from raftkafka.storage.record_batch import batches
 
 EARLIEST, LATEST = -2, -1
@@ -172,18 +172,11 @@ class Fetcher:
         parts = []
         for position in positions:
             position.busy = True
-            topic, partition = position.topic_partition
-            parts.append(
-                FetchPartition(
-                    topic,
-                    self._metadata.topic_id(topic),
-                    partition,
-                    position.offset,
-                    PARTITION_MAX_BYTES,
-                    current_leader_epoch=position.leader_epoch,
-                    last_fetched_epoch=position.epoch if self._sends_last_epoch else NO_EPOCH,
-                )
+            part = self._metadata.fetch_partition(
+                position.topic_partition, position.offset, PARTITION_MAX_BYTES, leader_epoch=position.leader_epoch
             )
+            part.last_fetched_epoch = position.epoch if self._sends_last_epoch else NO_EPOCH
+            parts.append(part)
         request = FetchRequestData(partitions=parts, max_wait_ms=MAX_WAIT_MS, min_bytes=1, max_bytes=MAX_BYTES)
         self._session(leader.node_id).fill(request, parts)
         promise = self._client.request(leader.address, ApiKey.FETCH, request)
@@ -314,9 +307,7 @@ class Fetcher:
 
     def _look_up(self, position: Position, leader: Leader) -> None:
         """Resolves `EARLIEST` or `LATEST` to an offset with ListOffsets."""
-        topic, partition = position.topic_partition
-        what = ListOffsetsPartition(partition_index=partition, current_leader_epoch=leader.epoch, timestamp=position.offset)
-        request = ListOffsetsRequest(replica_id=-1, topics=[ListOffsetsTopic(name=topic, partitions=[what])])
+        request = list_offsets_request(position.topic_partition, position.offset, leader_epoch=leader.epoch)
         position.busy = True
         is_latest = position.offset == LATEST
         ends_known = self._recording.ends_known

@@ -10,17 +10,16 @@ Sources: KIP-79 (lookup by timestamp), KIP-734 (max timestamp), KIP-405 (local a
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
 
 from raftkafka.base.errors import RETRIABLE, ErrorCode
 from raftkafka.base.texts import joined, phrase
 from raftkafka.protocol.api_keys import ApiKey
-from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
-from raftkafka.simulation.client import RequestLost, SimClient
+from raftkafka.simulation.client import SimClient
 from raftkafka.simulation.clock import EPOCH_MS
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording, error_name
+from raftkafka.simulation.workload.requests import list_offsets_request
 
 LATEST = -1
 EARLIEST = -2
@@ -105,16 +104,10 @@ class ListOffsetsClient:
         leader = await self._metadata.find_leader(topic_partition)
         if leader is None:
             return None
-        topic, partition = topic_partition
-        what = ListOffsetsPartition(partition_index=partition, timestamp=timestamp)
-        request = ListOffsetsRequest(
-            replica_id=-1, isolation_level=self._client.rng.randrange(2), topics=[ListOffsetsTopic(name=topic, partitions=[what])]
-        )
+        request = list_offsets_request(topic_partition, timestamp, isolation_level=self._client.rng.randrange(2))
         self._client.versions[ApiKey.LIST_OFFSETS] = version
-        try:
-            response: Any = await self._client.call(leader.address, ApiKey.LIST_OFFSETS, request)
-        except RequestLost:
-            self._metadata.invalidate(topic_partition)
+        response = await self._metadata.call_leader(topic_partition, leader, ApiKey.LIST_OFFSETS, request)
+        if response is None:
             return None
         result = response.topics[0].partitions[0]
         code = result.error_code

@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.fetch_codec import FetchRequestData
-from raftkafka.simulation.client import RequestLost, SimClient
+from raftkafka.simulation.client import SimClient
 from raftkafka.simulation.read_committed import committed_records
 from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition
 from raftkafka.storage.record_batch import Record
@@ -45,10 +45,7 @@ class CommittedReader:
         request = FetchRequestData(
             partitions=[part], max_wait_ms=MAX_WAIT_MS, min_bytes=1, max_bytes=MAX_BYTES, isolation_level=READ_COMMITTED
         )
-        try:
-            response = await self._client.call(leader.address, ApiKey.FETCH, request)
-        except RequestLost:
-            response = None
+        response = await self._metadata.call_leader(topic_partition, leader, ApiKey.FETCH, request)
         if response is None or response.error_code or not response.partitions or response.partitions[0].error_code:
             self._metadata.invalidate(topic_partition)
             await self._client.retry_pause()

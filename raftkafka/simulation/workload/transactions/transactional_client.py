@@ -184,10 +184,8 @@ class TransactionalClient:
                 partition_data=[PartitionProduceData(index=topic_partition[1], records=payload)],
             )
             request = ProduceRequest(transactional_id=self._id, acks=-1, timeout_ms=PRODUCE_TIMEOUT_MS, topic_data=[data])
-            try:
-                response = await self.client.call(leader.address, ApiKey.PRODUCE, request, timeout_ms=self._request_ms)
-            except RequestLost:
-                self.metadata.invalidate(topic_partition)
+            response = await self.metadata.call_leader(topic_partition, leader, ApiKey.PRODUCE, request, timeout_ms=self._request_ms)
+            if response is None:
                 await self.client.retry_pause()
                 continue
             code = response.responses[0].partition_responses[0].error_code

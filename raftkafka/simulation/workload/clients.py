@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from typing import Protocol
 
 import attrs
 
@@ -69,6 +70,17 @@ PRODUCE_VERSIONS = (8, 9, 11, 13)
 FETCH_VERSIONS = (11, 12, 12, 16, 17)
 
 
+class _Stoppable(Protocol):
+    running: bool
+
+
+def _stop(*clients: _Stoppable | None) -> None:
+    """Tells these clients to stop. None stands for a client that the run does not have."""
+    for client in clients:
+        if client is not None:
+            client.running = False
+
+
 class Clients:
     """All clients of one run. `recording` holds their history."""
 
@@ -105,6 +117,9 @@ class Clients:
         self.table = TableClients(world, settings, self.recording) if settings.table_writers else None
         self.changelog = ChangelogClients(world, settings, self.recording) if settings.changelog_writers else None
         self.ledger = LedgerClients(world, settings, self.recording) if settings.transactional_writers else None
+        self._writer_groups: list[TableClients | ChangelogClients | LedgerClients] = [
+            group for group in (self.table, self.changelog, self.ledger) if group is not None
+        ]
         self.shares = ShareClients(world, settings, self.recording, self.topics) if settings.share_members else None
 
     # The phases of a run
@@ -223,19 +238,14 @@ class Clients:
                 death_share=self.settings.death_share,
             )
             heap.spawn(self.scaler.run())
-        if self.table is not None:
-            self.table.start()
-        if self.changelog is not None:
-            self.changelog.start()
-        if self.ledger is not None:
-            self.ledger.start()
+        for group in self._writer_groups:
+            group.start()
         if self.shares is not None:
             self.shares.start()
 
     def replace_producers(self, *, acks: int) -> None:
         """Starts new producers with a different `acks`. The old producers finish their pending batches and stop."""
-        for producer in self.producers:
-            producer.running = False
+        _stop(*self.producers)
         self.style = Style(acks=acks, idempotent=acks == ACKS_ALL)
         others = [self._make_producer(number) for number in range(self.settings.producers)]
         self.producers += others
@@ -266,46 +276,22 @@ class Clients:
         """
         for member in self.members:
             member.may_crash_or_leave = False
-        if self.dead_clients is not None:
-            self.dead_clients.running = False
         if self.skew is not None:
             self.skew.hold()
-        if self.quota_admin is not None:
-            self.quota_admin.running = False
-        if self.config_admin is not None:
-            self.config_admin.running = False
-        if self.reassigner is not None:
-            self.reassigner.running = False
-        if self.scaler is not None:
-            self.scaler.running = False
+        _stop(self.dead_clients, self.quota_admin, self.config_admin, self.reassigner, self.scaler)
 
     def stop_writing(self) -> None:
         """Tells the producers and the admin clients to finish their pending operations and stop."""
-        for producer in self.producers:
-            producer.running = False
-        for other in (self.admin, *self.deleters, self.mover, self.list_offsets_client, self.acl_client, self.upgrader):
-            if other is not None:
-                other.running = False
-        if self.table is not None:
-            self.table.stop_writing()
-        if self.changelog is not None:
-            self.changelog.stop_writing()
-        if self.ledger is not None:
-            self.ledger.stop_writing()
+        _stop(*self.producers, self.admin, *self.deleters, self.mover, self.list_offsets_client, self.acl_client, self.upgrader)
+        for group in self._writer_groups:
+            _stop(*group.writers)
 
     def stop_reading(self) -> None:
         if self.table is not None:
             self.table.stop_reading()
         if self.shares is not None:
             self.shares.stop()
-        for consumer in self.consumers:
-            consumer.running = False
-        for slow_consumer in self.hoarders:
-            slow_consumer.running = False
-        for watcher in self.lag_watchers:
-            watcher.running = False
-        for member in self.members:
-            member.running = False
+        _stop(*self.consumers, *self.hoarders, *self.lag_watchers, *self.members)
 
     def final_reader(self) -> FinalReader:
         return FinalReader(client=self._world.add_client(), recording=self.recording, topic_partitions=self.topic_partitions)
@@ -329,10 +315,7 @@ class Clients:
         an unfinished scaling step.
         """
         latest = self.recording.last_acknowledged_us
-        topic_partitions = [
-            *self.topic_partitions,
-            *(each for kind in (self.table, self.changelog, self.ledger) if kind is not None for each in kind.topic_partitions),
-        ]
+        topic_partitions = [*self.topic_partitions, *(each for group in self._writer_groups for each in group.topic_partitions)]
         found = [
             f"{partition_name(topic_partition)} acknowledged no batch"
             for topic_partition in topic_partitions
@@ -361,7 +344,7 @@ class Clients:
             self.upgrader,
         )
         others = [each for each in (*changing, self.dead_clients) if each is not None]
-        groups = [kind for kind in (self.table, self.changelog, self.ledger) if kind is not None and not kind.writing_finished]
+        groups = [group for group in self._writer_groups if not all(writer.finished for writer in group.writers)]
         single = [client for client in (*self.producers, *others) if not client.finished]
         return [type(client).__name__ for client in (*groups, *single)]
 

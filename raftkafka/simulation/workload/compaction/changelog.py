@@ -75,14 +75,14 @@ class ChangelogClients:
         self._settings = settings
         self._recording = recording
         self._ledgers = {f"changelog-{number}": Ledger() for number in range(settings.changelog_writers)}
-        self._writers: list[LedgerWriter] = []
+        self.writers: list[LedgerWriter] = []
 
     def start(self) -> None:
         """Starts the producers. Each one also commits offsets in its transactions, so that the log cleaner finds transactional records in
         `__consumer_offsets`.
         """
         settings, rng = self._settings, self._world.rng("changelog")
-        self._writers = [
+        self.writers = [
             LedgerWriter(
                 world=self._world,
                 settings=settings,
@@ -96,16 +96,8 @@ class ChangelogClients:
             )
             for name, ledger in self._ledgers.items()
         ]
-        for writer in self._writers:
+        for writer in self.writers:
             writer.start()
-
-    def stop_writing(self) -> None:
-        for writer in self._writers:
-            writer.running = False
-
-    @property
-    def writing_finished(self) -> bool:
-        return all(writer.finished for writer in self._writers)
 
     async def read_back(self) -> None:
         """Waits until no transaction is open, restores each partition with `read_committed`, and checks it. Raises `Violation`."""

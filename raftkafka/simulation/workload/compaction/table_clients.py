@@ -31,13 +31,13 @@ class TableClients:
         self._settings = settings
         self._recording = recording
         self._table = Table(recording)
-        self._writers: list[TableWriter] = []
+        self.writers: list[TableWriter] = []
         self._reader: TableReader | None = None
 
     def start(self) -> None:
         """Starts the producers and the consumer."""
         heap = self._world.heap
-        self._writers = [
+        self.writers = [
             TableWriter(
                 client=self._world.add_client(),
                 recording=self._recording,
@@ -49,21 +49,13 @@ class TableClients:
             for number in range(self._settings.table_writers)
         ]
         self._reader = self._new_reader()
-        for writer in self._writers:
+        for writer in self.writers:
             heap.spawn(writer.run())
         heap.spawn(self._reader.run())
-
-    def stop_writing(self) -> None:
-        for writer in self._writers:
-            writer.running = False
 
     def stop_reading(self) -> None:
         if self._reader is not None:
             self._reader.running = False
-
-    @property
-    def writing_finished(self) -> bool:
-        return all(writer.finished for writer in self._writers)
 
     async def read_back(self) -> None:
         """Reads and checks every partition with a new consumer. Call it after the producers have stopped."""

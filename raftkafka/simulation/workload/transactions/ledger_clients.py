@@ -30,7 +30,7 @@ class LedgerClients:
         self._settings = settings
         self._recording = recording
         self._ledger = Ledger()
-        self._writers: list[LedgerWriter | OrphanWriter] = []
+        self.writers: list[LedgerWriter | OrphanWriter] = []
         self._transformers: list[Transformer] = []
         self._reading = True
         self._seen: dict[tuple[TopicAndPartition, int], int] = {}
@@ -38,7 +38,7 @@ class LedgerClients:
     def start(self) -> None:
         """Starts the producers, the transformers and the consumer."""
         settings, rng = self._settings, self._world.rng("ledger")
-        self._writers = [
+        self.writers = [
             LedgerWriter(
                 world=self._world,
                 settings=settings,
@@ -51,7 +51,7 @@ class LedgerClients:
             for number in range(settings.transactional_writers)
         ]
         if settings.hanging_transaction_interval_ms:
-            self._writers.append(
+            self.writers.append(
                 OrphanWriter(
                     world=self._world,
                     settings=settings,
@@ -71,19 +71,11 @@ class LedgerClients:
             )
             for topic_partition in (self.topic_partitions if settings.transformers else ())
         ]
-        for writer in self._writers:
+        for writer in self.writers:
             writer.start()
         for transformer in self._transformers:
             transformer.start()
         self._world.heap.spawn(self._consume())
-
-    def stop_writing(self) -> None:
-        for writer in self._writers:
-            writer.running = False
-
-    @property
-    def writing_finished(self) -> bool:
-        return all(writer.finished for writer in self._writers)
 
     async def _consume(self) -> None:
         """Consumes committed records during the run, so that `read_back` can check that reads are repeatable."""

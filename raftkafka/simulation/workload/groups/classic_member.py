@@ -12,7 +12,9 @@ AbstractCoordinator.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
+
+import attrs
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.texts import phrase
@@ -21,8 +23,8 @@ from raftkafka.protocol.messages.heartbeat import HeartbeatRequest
 from raftkafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse
 from raftkafka.protocol.messages.leave_group import LeaveGroupRequest, MemberIdentity
 from raftkafka.protocol.messages.sync_group import SyncGroupRequest, SyncGroupRequestAssignment
-from raftkafka.simulation.client import RequestLost, SimClient
-from raftkafka.simulation.workload.coordinator_link import WRONG_COORDINATOR, CoordinatorLink
+from raftkafka.simulation.client import RequestLost
+from raftkafka.simulation.workload.coordinator_link import WRONG_COORDINATOR
 from raftkafka.simulation.workload.groups.assignor import (
     assign_cooperative,
     assign_range,
@@ -30,11 +32,8 @@ from raftkafka.simulation.workload.groups.assignor import (
     encode_assignment,
     encode_subscription,
 )
-from raftkafka.simulation.workload.groups.offsets import Membership
-from raftkafka.simulation.workload.groups.reader import GroupReader
-from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition
-from raftkafka.simulation.workload.recording import Recording
-from raftkafka.simulation.workload.settings import WorkloadSettings
+from raftkafka.simulation.workload.groups.reader import Member
+from raftkafka.simulation.workload.metadata_cache import TopicAndPartition
 
 RANGE, COOPERATIVE = "range", "cooperative-sticky"
 PROTOCOL_TYPE = "consumer"
@@ -42,46 +41,13 @@ REBALANCE_TIMEOUT_MS = 4_000
 POLL_TIMEOUT_MS = 300
 
 
-class GroupMember:
+@attrs.define(eq=False, kw_only=True)
+class GroupMember(Member):
     """Consumes as a member of the group until `running` is false."""
 
-    def __init__(
-        self,
-        *,
-        client: SimClient,
-        recording: Recording,
-        settings: WorkloadSettings,
-        group: str,
-        topics: Sequence[str],
-        protocol: str,
-        instance_id: str | None,
-    ) -> None:
-        self.running = True
-        self.may_crash_or_leave = True
-        """Whether the member occasionally crashes or leaves the group."""
-        self.finished = False
-        self._client = client
-        self._recording = recording
-        self._settings = settings
-        self._topics = list(topics)
-        self._protocol = protocol
-        self._metadata = MetadataCache(client, topics)
-        self._coordinator = CoordinatorLink(client, group)
-        self._membership = Membership(instance_id=instance_id, is_compared=not settings.consumer_protocol_share)
-        self._reader = GroupReader(
-            client=client,
-            recording=recording,
-            metadata=self._metadata,
-            coordinator=self._coordinator,
-            membership=self._membership,
-            assigned_message_id="events.assigned-in-generation",
-        )
-        self._rejoin = False
-
-    @property
-    def assigned(self) -> Sequence[TopicAndPartition]:
-        """The partitions that the member is currently consuming. With the eager protocol, there are none during a rebalance."""
-        return self._reader.assigned
+    ASSIGNED_MESSAGE_ID = "events.assigned-in-generation"
+    _protocol: str
+    _rejoin: bool = False
 
     async def run(self) -> None:
         while self.running:
@@ -94,7 +60,6 @@ class GroupMember:
                 await self._consume()
         await self._leave()
         self._reader.keep_only(())
-        self.finished = True
 
     # Joining
 

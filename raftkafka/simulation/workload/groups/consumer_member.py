@@ -12,18 +12,17 @@ import contextlib
 import uuid
 from collections.abc import Sequence
 
+import attrs
+
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import partitions_by_topic
 from raftkafka.base.texts import phrase
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, TopicPartitions
-from raftkafka.simulation.client import RequestLost, SimClient
-from raftkafka.simulation.workload.coordinator_link import WRONG_COORDINATOR, CoordinatorLink
-from raftkafka.simulation.workload.groups.offsets import Membership
-from raftkafka.simulation.workload.groups.reader import GroupReader
-from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition
-from raftkafka.simulation.workload.recording import Recording
-from raftkafka.simulation.workload.settings import WorkloadSettings
+from raftkafka.simulation.client import RequestLost
+from raftkafka.simulation.workload.coordinator_link import WRONG_COORDINATOR
+from raftkafka.simulation.workload.groups.reader import Member
+from raftkafka.simulation.workload.metadata_cache import TopicAndPartition
 
 REBALANCE_TIMEOUT_MS = 4_000
 POLL_TIMEOUT_MS = 100
@@ -34,47 +33,18 @@ FENCING_ERRORS = frozenset({ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER
 """Error codes that mean that the member is no longer in the group and has lost its partitions."""
 
 
-class ConsumerMember:
+@attrs.define(eq=False, kw_only=True)
+class ConsumerMember(Member):
     """Consumes as a member of the group until `running` is false."""
 
-    def __init__(
-        self,
-        *,
-        client: SimClient,
-        recording: Recording,
-        settings: WorkloadSettings,
-        group: str,
-        topics: Sequence[str],
-        instance_id: str | None,
-    ) -> None:
-        self.running = True
-        self.may_crash_or_leave = True
-        """Whether the member occasionally crashes or leaves the group."""
-        self.finished = False
-        self._client = client
-        self._recording = recording
-        self._settings = settings
-        self._topics = list(topics)
-        self._metadata = MetadataCache(client, topics)
-        self._coordinator = CoordinatorLink(client, group)
-        self._membership = Membership(instance_id=instance_id, is_compared=False)
-        self._reader = GroupReader(
-            client=client,
-            recording=recording,
-            metadata=self._metadata,
-            coordinator=self._coordinator,
-            membership=self._membership,
-            assigned_message_id="events.assigned-at-epoch",
-        )
-        self._sends_all_fields = True
-        self._interval_us = 0
-        """The heartbeat interval that the coordinator has requested."""
-        self._reset()
+    ASSIGNED_MESSAGE_ID = "events.assigned-at-epoch"
+    _sends_all_fields: bool = True
+    _interval_us: int = 0
+    """The heartbeat interval that the coordinator has requested."""
 
-    @property
-    def assigned(self) -> Sequence[TopicAndPartition]:
-        """The partitions that the member is currently consuming."""
-        return self._reader.assigned
+    def __attrs_post_init__(self) -> None:
+        super().__attrs_post_init__()
+        self._reset()
 
     def _reset(self) -> None:
         """Resets the membership as for a new process, with a new member id."""
@@ -94,7 +64,6 @@ class ConsumerMember:
         await self._commit()
         await self._leave()
         self._reader.keep_only(())
-        self.finished = True
 
     # Heartbeats
 
@@ -108,7 +77,7 @@ class ConsumerMember:
             member_epoch=member.generation,
             instance_id=member.instance_id,
             rebalance_timeout_ms=REBALANCE_TIMEOUT_MS if sends_all_fields else -1,
-            subscribed_topic_names=self._topics if sends_all_fields else None,
+            subscribed_topic_names=list(self._topics) if sends_all_fields else None,
             topic_partitions=self._owned(),
         )
         try:

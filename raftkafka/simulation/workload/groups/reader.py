@@ -7,6 +7,9 @@ member to continue without a gap in the partitions that it keeps.
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
+from typing import ClassVar
+
+import attrs
 
 from jepsen_like.history import OpType
 from raftkafka.base.texts import phrase
@@ -17,6 +20,7 @@ from raftkafka.simulation.workload.coordinator_link import CoordinatorLink
 from raftkafka.simulation.workload.groups.offsets import GroupOffsets, Membership
 from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording, partitions_text
+from raftkafka.simulation.workload.settings import WorkloadSettings
 
 
 class GroupReader:
@@ -117,3 +121,41 @@ class GroupReader:
             who=self._client.name,
             text=text,
         )
+
+
+@attrs.define(eq=False, kw_only=True)
+class Member:
+    """The state that the members of both protocols have in common."""
+
+    ASSIGNED_MESSAGE_ID: ClassVar[str]
+    _client: SimClient
+    _recording: Recording
+    _settings: WorkloadSettings
+    _group: str
+    _topics: Sequence[str]
+    _instance_id: str | None
+    running: bool = True
+    may_crash_or_leave: bool = True
+    """Whether the member occasionally crashes or leaves the group."""
+    _metadata: MetadataCache = attrs.field(init=False)
+    _coordinator: CoordinatorLink = attrs.field(init=False)
+    _membership: Membership = attrs.field(init=False)
+    _reader: GroupReader = attrs.field(init=False)
+
+    def __attrs_post_init__(self) -> None:
+        self._metadata = MetadataCache(self._client, self._topics)
+        self._coordinator = CoordinatorLink(self._client, self._group)
+        self._membership = Membership(instance_id=self._instance_id, is_compared=not self._settings.consumer_protocol_share)
+        self._reader = GroupReader(
+            client=self._client,
+            recording=self._recording,
+            metadata=self._metadata,
+            coordinator=self._coordinator,
+            membership=self._membership,
+            assigned_message_id=self.ASSIGNED_MESSAGE_ID,
+        )
+
+    @property
+    def assigned(self) -> Sequence[TopicAndPartition]:
+        """The partitions that the member is currently consuming. With the eager protocol, there are none during a rebalance."""
+        return self._reader.assigned

@@ -88,7 +88,6 @@ class ShareMember:
         deliveries: ShareDeliveries,
     ) -> None:
         self.running = True
-        self.finished = False
         self._client = client
         self._recording = recording
         self._settings = settings
@@ -124,7 +123,6 @@ class ShareMember:
             elif roll < self._settings.crash_share + self._settings.leave_share:
                 await self._leave()
         await self._leave()
-        self.finished = True
 
     # Group membership
 

@@ -4,19 +4,21 @@ from __future__ import annotations
 
 import abc
 
+import attrs
+
 from raftkafka.simulation.client import SimClient
 from raftkafka.simulation.workload.recording import Recording
 
 
+@attrs.define(eq=False, kw_only=True)
 class PeriodicClient(abc.ABC):
     """Runs operations until `running` is false. `finished` becomes true when the last one and the cleanup are complete."""
 
-    def __init__(self, *, client: SimClient, recording: Recording, interval_ms: int) -> None:
-        self.running = True
-        self.finished = False
-        self._client = client
-        self._recording = recording
-        self._interval_ms = interval_ms
+    _client: SimClient
+    _recording: Recording
+    _interval_ms: int
+    running: bool = True
+    finished: bool = False
 
     async def run(self) -> None:
         while self.running:

@@ -17,21 +17,24 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+import attrs
+
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.base.texts import phrase
+from raftkafka.group.coordinator import OFFSETS_TOPIC
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest
 from raftkafka.protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from raftkafka.replication.throttle import FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS
-from raftkafka.simulation.client import RequestLost, SimClient
+from raftkafka.simulation.client import RequestLost
 from raftkafka.simulation.cluster_queries import node_id_of
 from raftkafka.simulation.workload.admin.periodic import PeriodicClient
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name, partition_named
-from raftkafka.simulation.workload.recording import Recording, error_name
+from raftkafka.simulation.workload.recording import error_name
 from raftkafka.simulation.workload.requests import alter_configs_request, reassignment_request
 from raftkafka.simulation.world import World
 
@@ -42,7 +45,6 @@ before they do.
 """
 RATES = ("20000", "200000", None)
 """Throttle rates in bytes per second. None removes the throttle."""
-GROUPS_TOPIC = "__consumer_offsets"
 EXPECTED_ERRORS = frozenset(
     {
         ErrorCode.NO_REASSIGNMENT_IN_PROGRESS,
@@ -54,34 +56,23 @@ EXPECTED_ERRORS = frozenset(
 Replicas = frozenset[int]
 
 
+@attrs.define(eq=False, kw_only=True)
 class Reassigner(PeriodicClient):
     """Runs random operations, one at a time, until `running` is false, and then removes all throttles."""
 
-    def __init__(
-        self,
-        *,
-        world: World,
-        client: SimClient,
-        recording: Recording,
-        topic_partitions: Sequence[TopicAndPartition],
-        group_partitions: int,
-        min_replicas: int,
-        interval_ms: int,
-    ) -> None:
-        super().__init__(client=client, recording=recording, interval_ms=interval_ms)
-        self._world = world
-        self._topic_partitions = topic_partitions
-        self._group_partitions = [(GROUPS_TOPIC, partition) for partition in range(group_partitions)]
-        self._min_replicas = min_replicas
-        self._accepted: dict[TopicAndPartition, Replicas] = {}
-        """The last accepted target of each partition, unless it has since been cancelled."""
-        self._sent_us: dict[TopicAndPartition, int] = {}
-        """When the last accepted target of each partition was sent."""
-        self._late: dict[TopicAndPartition, dict[Replicas, None]] = {}
-        """Targets whose requests had an unknown outcome. They may take effect at any time."""
-        self._late_cancels: dict[TopicAndPartition, None] = {}
-        self._moved_us: dict[TopicAndPartition, int] = {}
-        """The time at which the controller last moved a replica of each partition on its own."""
+    _world: World
+    _topic_partitions: Sequence[TopicAndPartition]
+    _group_partitions: int
+    _min_replicas: int
+    _accepted: dict[TopicAndPartition, Replicas] = attrs.field(factory=dict)
+    """The last accepted target of each partition, unless it has since been cancelled."""
+    _sent_us: dict[TopicAndPartition, int] = attrs.field(factory=dict)
+    """When the last accepted target of each partition was sent."""
+    _late: dict[TopicAndPartition, dict[Replicas, None]] = attrs.field(factory=dict)
+    """Targets whose requests had an unknown outcome. They may take effect at any time."""
+    _late_cancels: dict[TopicAndPartition, None] = attrs.field(factory=dict)
+    _moved_us: dict[TopicAndPartition, int] = attrs.field(factory=dict)
+    """The time at which the controller last moved a replica of each partition on its own."""
 
     async def _run_operation(self) -> None:
         rng = self._client.rng
@@ -145,7 +136,7 @@ class Reassigner(PeriodicClient):
     def _random_partitions(self) -> list[TopicAndPartition]:
         rng = self._client.rng
         if self._group_partitions and rng.random() < 0.2:
-            return [rng.choice(self._group_partitions)]
+            return [(OFFSETS_TOPIC, rng.choice(range(self._group_partitions)))]
         return rng.sample(list(self._topic_partitions), rng.randint(1, min(3, len(self._topic_partitions))))
 
     async def _alter(self, message_id: str, targets: dict[TopicAndPartition, list[int] | None]) -> None:

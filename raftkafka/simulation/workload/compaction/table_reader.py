@@ -10,6 +10,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+import attrs
+
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.texts import joined, phrase
 from raftkafka.protocol.api_keys import ApiKey
@@ -27,28 +29,22 @@ MAX_BYTES = 4_096
 """Fetches are small, so that producers and the log cleaner run between them."""
 
 
+@attrs.define(eq=False, kw_only=True)
 class TableReader:
     """Reads random partitions repeatedly until `running` is false."""
 
-    def __init__(
-        self,
-        *,
-        client: SimClient,
-        recording: Recording,
-        table: Table,
-        topic_partitions: Sequence[TopicAndPartition],
-        patience_ms: int,
-        pause_ms: int,
-    ) -> None:
-        """A read that takes longer than `patience_ms` is not checked (see the module docstring)."""
-        self.running = True
-        self._client = client
-        self._recording = recording
-        self._table = table
-        self._topic_partitions = topic_partitions
-        self._patience_us = patience_ms * US_PER_MS
-        self._pause_ms = pause_ms
-        self._metadata = MetadataCache(client, [TABLE_TOPIC])
+    _client: SimClient
+    _recording: Recording
+    _table: Table
+    _topic_partitions: Sequence[TopicAndPartition]
+    _patience_ms: int
+    """A read that takes longer than this is not checked (see the module docstring)."""
+    _pause_ms: int
+    running: bool = True
+    _metadata: MetadataCache = attrs.field(init=False)
+
+    def __attrs_post_init__(self) -> None:
+        self._metadata = MetadataCache(self._client, [TABLE_TOPIC])
 
     async def run(self) -> None:
         while self.running:
@@ -77,7 +73,7 @@ class TableReader:
             position = self._apply_response(topic_partition, position, result, found)
         who = self._client.name
         self._recording.note(who, phrase("events.read-table", where=partition_name(topic_partition), offset=position, count=len(found)))
-        if heap.now_us - since_us < self._patience_us:
+        if heap.now_us - since_us < self._patience_ms * US_PER_MS:
             reported_end = None if is_current else end_offset
             self._table.check(topic_partition, found, since_us=since_us, who=who, end_offset=reported_end)
 

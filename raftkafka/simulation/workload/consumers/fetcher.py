@@ -68,29 +68,21 @@ class _Fetched:
     records: list[list[int]]
 
 
+@attrs.define(eq=False, kw_only=True)
 class Fetcher:
     """Fetches the partitions in `positions` while the consumer polls."""
 
-    def __init__(
-        self,
-        *,
-        client: SimClient,
-        metadata: MetadataCache,
-        recording: Recording,
-        sends_last_epoch: bool = False,
-        uses_sessions: bool = False,
-    ) -> None:
-        self.positions: dict[TopicAndPartition, Position] = {}
-        self._client = client
-        self._metadata = metadata
-        self._recording = recording
-        self._sends_last_epoch = sends_last_epoch
-        self._uses_sessions = uses_sessions
-        self._sessions: dict[int, FetchSession] = {}
-        self._buffered: list[_Fetched] = []
-        self._leaders_in_flight: dict[int, None] = {}
-        self._is_refreshing = False
-        self._woken: Promise[None] | None = None
+    _client: SimClient
+    _metadata: MetadataCache
+    _recording: Recording
+    _sends_last_epoch: bool = False
+    _uses_sessions: bool = False
+    positions: dict[TopicAndPartition, Position] = attrs.field(factory=dict)
+    _sessions: dict[int, FetchSession] = attrs.field(factory=dict)
+    _buffered: list[_Fetched] = attrs.field(factory=list)
+    _leaders_in_flight: dict[int, None] = attrs.field(factory=dict)
+    _is_refreshing: bool = False
+    _woken: Promise[None] | None = None
 
     def assign(self, positions: Sequence[Position]) -> None:
         """Replaces the assignment. Buffered records of the positions that remain are kept, because those positions are

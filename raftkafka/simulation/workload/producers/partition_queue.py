@@ -24,6 +24,8 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any
 
+import attrs
+
 from raftkafka.base.errors import RETRIABLE, ErrorCode
 from raftkafka.base.texts import phrase
 from raftkafka.protocol.api_keys import ApiKey
@@ -66,51 +68,37 @@ class Identity:
         self.stream = 0
 
 
+@attrs.define(eq=False, kw_only=True)
 class PartitionQueue:
     """Sends the batches of one partition. `add` enqueues a batch, and `run` sends it and resolves its `done` promise."""
 
-    def __init__(
-        self,
-        *,
-        topic_partition: TopicAndPartition,
-        client: SimClient,
-        metadata: MetadataCache,
-        recording: Recording,
-        identity: Identity,
-        style: ProducerStyle,
-        delivery_timeout_ms: int,
-        on_broken: Callable[[], None],
-        on_gap: Callable[[], None] = lambda: None,
-        on_response: Callable[[], None] = lambda: None,
-        payload: Callable[..., bytes] = build_payload,
-    ) -> None:
-        """`payload` encodes a batch, like `batch.build_payload`."""
-        self.held = False
-        """Whether sending is paused while the producer obtains a new id or epoch."""
-        self._topic_partition = topic_partition
-        self._client = client
-        self._metadata = metadata
-        self._recording = recording
-        self._identity = identity
-        self._style = style
-        self._delivery_timeout_us = delivery_timeout_ms * US_PER_MS
-        self._on_broken = on_broken
-        self._on_gap = on_gap
-        self._on_response = on_response
-        self._build_payload = payload
-        self._new: deque[Batch] = deque()
-        self._in_flight: list[Batch] = []
-        self._sent_count = 0
-        self._next_sequence = 0
-        self._last_acknowledged = -1
-        """The highest sequence of this incarnation that was acknowledged."""
-        self._last_acknowledged_offset = -1
-        """The base offset of the batch with that sequence."""
-        self._is_rewound = False
-        """Whether a leader has appended a batch of this incarnation after one with a higher sequence."""
-        self._last_leader_id = -1
-        self._closed = False
-        self._woken: Promise[None] | None = None
+    _topic_partition: TopicAndPartition
+    _client: SimClient
+    _metadata: MetadataCache
+    _recording: Recording
+    _identity: Identity
+    _style: ProducerStyle
+    _delivery_timeout_ms: int
+    _on_broken: Callable[[], None]
+    _on_gap: Callable[[], None] = lambda: None
+    _on_response: Callable[[], None] = lambda: None
+    _payload: Callable[..., bytes] = build_payload
+    """Encodes a batch, like `batch.build_payload`."""
+    held: bool = False
+    """Whether sending is paused while the producer obtains a new id or epoch."""
+    _new: deque[Batch] = attrs.field(factory=deque)
+    _in_flight: list[Batch] = attrs.field(factory=list)
+    _sent_count: int = 0
+    _next_sequence: int = 0
+    _last_acknowledged: int = -1
+    """The highest sequence of this incarnation that was acknowledged."""
+    _last_acknowledged_offset: int = -1
+    """The base offset of the batch with that sequence."""
+    _is_rewound: bool = False
+    """Whether a leader has appended a batch of this incarnation after one with a higher sequence."""
+    _last_leader_id: int = -1
+    _closed: bool = False
+    _woken: Promise[None] | None = None
 
     def add(self, batch: Batch) -> None:
         self._new.append(batch)
@@ -222,7 +210,7 @@ class PartitionQueue:
         if batch.timestamp_ms < 0:
             batch.timestamp_ms = EPOCH_MS + self._client.heap.now_us // US_PER_MS
         timestamp_ms = batch.timestamp_ms
-        batch.payload = payload = self._build_payload(
+        batch.payload = payload = self._payload(
             batch.values,
             timestamp_ms=timestamp_ms,
             producer_id=identity.producer_id,
@@ -290,7 +278,7 @@ class PartitionQueue:
 
     def _retry_or_fail(self, batch: Batch, error: str) -> None:
         """Schedules a retry after a backoff. Fails the batch if its delivery timeout has passed or a retry could create a duplicate."""
-        expired = self._client.heap.now_us - batch.begun_us > self._delivery_timeout_us
+        expired = self._client.heap.now_us - batch.begun_us > self._delivery_timeout_ms * US_PER_MS
         may_duplicate = batch.unsure and not (self._style.idempotent or self._style.resends)
         if expired or self._closed or may_duplicate:
             self._give_up(batch, error)
@@ -329,7 +317,7 @@ class PartitionQueue:
 
     def _expire(self) -> None:
         """Fails the batches whose delivery timeout has passed while no leader is known."""
-        latest_us = self._client.heap.now_us - self._delivery_timeout_us
+        latest_us = self._client.heap.now_us - self._delivery_timeout_ms * US_PER_MS
         while self._new and self._new[0].begun_us < latest_us:
             batch = self._new.popleft()
             self._finish(batch, Delivery(error="expired before it was sent", definite=not batch.unsure))

@@ -14,6 +14,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
+import attrs
+
 from jepsen_like.history import OpType
 from raftkafka.base.texts import phrase
 from raftkafka.protocol.api_keys import ApiKey
@@ -31,41 +33,34 @@ BURST_SHARE = 0.05
 LAST_EPOCH = 2**15 - 1
 
 
+@attrs.define(eq=False, kw_only=True)
 class Producer:
     """Produces until `running` is false. `finished` becomes true when all pending batches have then completed."""
 
-    def __init__(
-        self,
-        *,
-        client: SimClient,
-        recording: Recording,
-        settings: WorkloadSettings,
-        style: ProducerStyle,
-        topic_partitions: Sequence[TopicAndPartition],
-        send_loops: int,
-        interval_ms: int,
-        skew: Skew | None = None,
-        payload: Callable[..., bytes] = build_payload,
-    ) -> None:
-        self.running = True
-        self._client = client
-        self._recording = recording
-        self._settings = settings
-        self._style = style
-        self._topic_partitions = topic_partitions
-        self._send_loops = self._unfinished = send_loops
-        self._interval_ms = interval_ms
-        self._skew = skew
-        self._payload = payload
-        self._metadata = MetadataCache(client, dict.fromkeys(topic for topic, _ in topic_partitions))
-        self._identity = Identity()
-        self._queues = {topic_partition: self._make_queue(topic_partition) for topic_partition in topic_partitions}
-        self._renewing = False
-        self._draining = False
+    _client: SimClient
+    _recording: Recording
+    _settings: WorkloadSettings
+    _style: ProducerStyle
+    _topic_partitions: Sequence[TopicAndPartition]
+    _send_loops: int
+    _interval_ms: int
+    _skew: Skew | None = None
+    _payload: Callable[..., bytes] = build_payload
+    running: bool = True
+    _identity: Identity = attrs.field(factory=Identity)
+    _renewing: bool = False
+    _draining: bool = False
+    _finished_loops: int = 0
+    _metadata: MetadataCache = attrs.field(init=False)
+    _queues: dict[TopicAndPartition, PartitionQueue] = attrs.field(init=False)
+
+    def __attrs_post_init__(self) -> None:
+        self._metadata = MetadataCache(self._client, dict.fromkeys(topic for topic, _ in self._topic_partitions))
+        self._queues = {topic_partition: self._make_queue(topic_partition) for topic_partition in self._topic_partitions}
 
     @property
     def finished(self) -> bool:
-        return self._unfinished == 0
+        return self._finished_loops == self._send_loops
 
     def start(self) -> None:
         """Obtains a producer id if one is needed, and starts the queues and the send loops."""
@@ -104,7 +99,7 @@ class Producer:
             await self._client.random_pause(self._interval_ms)
             if self._settings.burst_interval_ms:
                 await self._wait_for_burst(self._settings.burst_interval_ms)
-        self._unfinished -= 1
+        self._finished_loops += 1
         if self.finished:
             for queue in self._queues.values():
                 queue.close()

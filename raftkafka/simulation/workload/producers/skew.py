@@ -8,38 +8,33 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Sequence
 
+import attrs
+
 from raftkafka.simulation.events import US_PER_MS, EventHeap
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition
 
 
+@attrs.define(eq=False, kw_only=True)
 class Skew:
     """Gives the n-th hottest partition a weight of 1 / n ** `exponent`. The ranking changes every `shift_ms`, until `hold` is called."""
 
-    def __init__(
-        self,
-        *,
-        heap: EventHeap,
-        topic_partitions: Sequence[TopicAndPartition],
-        exponent: float,
-        shift_ms: int,
-        make_rng: Callable[[str], random.Random],
-    ) -> None:
-        self._heap = heap
-        self._topic_partitions = list(topic_partitions)
-        self._shares = [1 / (rank + 1) ** exponent for rank in range(len(topic_partitions))]
-        self._shift_us = shift_ms * US_PER_MS
-        self._make_rng = make_rng
-        self._turn = -1
-        self._ranked: list[TopicAndPartition] = []
-        self._held = False
+    _heap: EventHeap
+    _topic_partitions: Sequence[TopicAndPartition]
+    _exponent: float
+    _shift_ms: int
+    _make_rng: Callable[[str], random.Random]
+    _turn: int = -1
+    _ranked: list[TopicAndPartition] = attrs.field(factory=list)
+    _held: bool = False
 
     def choose(self, rng: random.Random) -> TopicAndPartition:
         """Returns the partition for the next batch."""
-        turn = self._turn if self._held else self._heap.now_us // self._shift_us
+        turn = self._turn if self._held else self._heap.now_us // (self._shift_ms * US_PER_MS)
         if turn != self._turn:
             self._turn = turn
             self._ranked = self._make_rng(f"skew/{turn}").sample(self._topic_partitions, len(self._topic_partitions))
-        return rng.choices(self._ranked, self._shares)[0]
+        shares = [1 / (rank + 1) ** self._exponent for rank in range(len(self._ranked))]
+        return rng.choices(self._ranked, shares)[0]
 
     def hold(self) -> None:
         """Keeps the current ranking for the rest of the run."""

@@ -69,7 +69,7 @@ class Recording:
         """The offsets that the group committed last."""
         self.deleted: dict[TopicAndPartition, int] = {}
         """For each partition, the offset below which records may have been deleted by DeleteRecords or by retention."""
-        self.on_deletion: Callable[[TopicAndPartition, int], None] | None = None
+        self.on_deletion: Callable[[TopicAndPartition, int], None] = lambda *_: None
         """Called before a client sends a DeleteRecords request."""
         self.is_batch_deleted: Callable[[TopicAndPartition, bytes], bool] = lambda topic_partition, batch: False
         """Returns whether an idempotent batch was committed, and may have been deleted since."""
@@ -81,20 +81,20 @@ class Recording:
         """The timestamps of the records in unusual batches, by value."""
         self.on_operation: Callable[[str, Any], None] | None = None
         """Called with the name (`f`) and the value of every successful operation. It may raise `Violation`."""
-        self.on_acknowledgement: Callable[[TopicAndPartition, int, int], None] | None = None
+        self.on_acknowledgement: Callable[[TopicAndPartition, int, int], None] = lambda *_: None
         """Called when a batch is acknowledged, with its partition, the broker, and the time at which the request was sent."""
-        self.on_latest_offset: Callable[[TopicAndPartition, int, int, Mapping[int, int]], None] | None = None
-        self.ends_known: Callable[[TopicAndPartition], Mapping[int, int]] | None = None
+        self.on_latest_offset: Callable[[TopicAndPartition, int, int, Mapping[int, int]], None] = lambda *_: None
+        self.ends_known: Callable[[TopicAndPartition], Mapping[int, int]] = lambda topic_partition: {}
         """`on_latest_offset` is called when a leader returns a partition's latest offset, with the partition, the leader epoch, the offset,
         and the result that `ends_known` returned when the request was sent."""
-        self.on_offset_commit: Callable[[int, int, str], None] | None = None
+        self.on_offset_commit: Callable[[int, int, str], None] = lambda *_: None
         """Called after a successful offset commit, with its generation, the newest generation when it was sent, and a description."""
         self.on_commit_request: Callable[[str, str, Iterable[TopicAndPartition]], Callable[[str], None]] | None = None
         """Called before an offset commit, with the group, the member id and the partitions. It returns a callback, which is called with a
         description if the commit succeeds.
         """
-        self.commits_known: Callable[[], int] | None = None
-        self.on_offset_fetch: Callable[[Mapping[str, int], int], None] | None = None
+        self.commits_known: Callable[[], int] = lambda: 0
+        self.on_offset_fetch: Callable[[Mapping[str, int], int], None] = lambda *_: None
         """Called after an OffsetFetch, with the offsets by partition name and the result that `commits_known` returned when the request was
         sent.
         """
@@ -157,8 +157,7 @@ class Recording:
     def deletion_begins(self, topic_partition: TopicAndPartition, offset: int) -> None:
         """Records that the records below `offset` may be deleted from now on."""
         self.deleted[topic_partition] = max(offset, self.deleted.get(topic_partition, 0))
-        if self.on_deletion is not None:
-            self.on_deletion(topic_partition, offset)
+        self.on_deletion(topic_partition, offset)
 
     def expired(self, topic_partition: TopicAndPartition, offset: int) -> None:
         """Records in the history that retention has deleted the records below `offset`."""

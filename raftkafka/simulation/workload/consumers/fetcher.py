@@ -302,8 +302,7 @@ class Fetcher:
         request = list_offsets_request(position.topic_partition, position.offset, leader_epoch=leader.epoch)
         position.busy = True
         is_latest = position.offset == LATEST
-        ends_known = self._recording.ends_known
-        known_before = ends_known(position.topic_partition) if is_latest and ends_known is not None else {}
+        known_before = self._recording.ends_known(position.topic_partition) if is_latest else {}
         promise = self._client.request(leader.address, ApiKey.LIST_OFFSETS, request)
 
         def on_response() -> None:
@@ -311,7 +310,7 @@ class Fetcher:
             if outcome is not None:
                 position.offset = outcome.offset
                 position.leader_epoch = leader.epoch
-                if is_latest and self._recording.on_latest_offset is not None:
+                if is_latest:
                     self._recording.on_latest_offset(position.topic_partition, outcome.leader_epoch, outcome.offset, known_before)
                 self._send_requests()
 

@@ -86,7 +86,7 @@ class GroupOffsets:
             self._recording.committed.update(offsets)
             if accepted is not None:
                 accepted(f"{self._client.name}: {_offsets_text(value)}")
-            if self._recording.on_offset_commit is not None and member.is_compared:
+            if member.is_compared:
                 self._recording.on_offset_commit(generation, newest, f"{self._client.name}: {_offsets_text(value)}")
         return outcome, code
 
@@ -94,7 +94,7 @@ class GroupOffsets:
         """Returns the committed offsets of the partitions that have one, or None if the request failed."""
         index = self._recording.invoke(process, "committed", {})
         known = dict(self._recording.committed)
-        commits_known = self._recording.commits_known() if self._recording.commits_known is not None else 0
+        commits_known = self._recording.commits_known()
         found: dict[TopicAndPartition, int] = {}
         error: str | None = None
         try:
@@ -123,8 +123,7 @@ class GroupOffsets:
         value = {partition_name(topic_partition): offset for topic_partition, offset in found.items()}
         outcome = OpType.FAIL if error else OpType.OK
         self._recording.complete(index, outcome, value, who=self._client.name, text=_offsets_text(value), error=error)
-        if self._recording.on_offset_fetch is not None:
-            self._recording.on_offset_fetch(value, commits_known)
+        self._recording.on_offset_fetch(value, commits_known)
         return None if error else found
 
     def _commit_request(self, offsets: Mapping[TopicAndPartition, int], member: Membership) -> OffsetCommitRequest:

@@ -247,8 +247,7 @@ class PartitionQueue:
         outcome = response.responses[0].partition_responses[0]
         code = outcome.error_code
         if code in (ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER):
-            if self._recording.on_acknowledgement is not None:
-                self._recording.on_acknowledgement(self._topic_partition, leader.node_id, sent_us)
+            self._recording.on_acknowledgement(self._topic_partition, leader.node_id, sent_us)
             self._note_acknowledged(batch, outcome.base_offset)
             self._finish(batch, Delivery(base_offset=outcome.base_offset))
             return

@@ -30,9 +30,9 @@ class IntendedTransactions:
     """The transactions of all producers in a run. The invariant checkers set the callbacks, which may raise `Violation`."""
 
     def __init__(self) -> None:
-        self.on_commit_response: Callable[[IntendedTransaction], None] | None = None
+        self.on_commit_response: Callable[[IntendedTransaction], None] = lambda *_: None
         """Called when a producer receives a successful response to a commit."""
-        self.on_offset_fetched: Callable[[TopicAndPartition, int, Sequence[IntendedTransaction]], None] | None = None
+        self.on_offset_fetched: Callable[[TopicAndPartition, int, Sequence[IntendedTransaction]], None] = lambda *_: None
         """Called when a coordinator returns a group's committed offset, with the transactions that tried to commit that offset."""
         self.unverified_producers: set[int] = set()
         """The producer ids of `orphan_writer`, whose transactions no coordinator owns."""

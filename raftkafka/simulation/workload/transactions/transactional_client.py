@@ -241,7 +241,7 @@ class TransactionalClient:
                 continue
             code = response.error_code
             if code == ErrorCode.NONE:
-                if commits and self._intended.on_commit_response is not None:
+                if commits:
                     self._intended.on_commit_response(self.transaction)
                 if self.has_own_epoch:
                     self._become(response.producer_id, response.producer_epoch)

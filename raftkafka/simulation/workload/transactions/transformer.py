@@ -114,8 +114,7 @@ class Transformer:
         """Fences the previous process, and returns the group's committed offset."""
         await producer.init()
         position = await self._committed(producer.client, group)
-        if self.recording.transactions.on_offset_fetched is not None:
-            self.recording.transactions.on_offset_fetched(self.source, position, self._made.get(position, ()))
+        self.recording.transactions.on_offset_fetched(self.source, position, self._made.get(position, ()))
         self.position = max(self.position, position)  # the last commit may have succeeded without a response
         return position
 

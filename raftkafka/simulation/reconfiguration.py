@@ -6,6 +6,8 @@ restart. A change of `acks` starts new producers, while the old ones finish thei
 
 from __future__ import annotations
 
+import contextlib
+
 from raftkafka.metadata.config_defs import TOPIC_DEFS
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.simulation.client import RequestLost
@@ -55,14 +57,11 @@ class Reconfiguration:
                 if topic_partition.topic in self._clients.topics:
                     targets[topic_partition] = list(dict.fromkeys([*partition.replicas, *members]))[:factor]
             request = reassignment_request(targets.items(), timeout_ms=TIMEOUT_MS)
-            try:
+            with contextlib.suppress(RequestLost):
                 response = await client.call_any_broker(ApiKey.ALTER_PARTITION_REASSIGNMENTS, request)
-            except RequestLost:
-                await client.retry_pause()
-                continue
-            self._clients.recording.note(client.name, f"set {REPLICATION_FACTOR}={factor}: {error_name(response.error_code)}")
-            if not response.error_code:
-                return
+                self._clients.recording.note(client.name, f"set {REPLICATION_FACTOR}={factor}: {error_name(response.error_code)}")
+                if not response.error_code:
+                    return
             await client.retry_pause()
 
     def _restart(self, name: str) -> None:

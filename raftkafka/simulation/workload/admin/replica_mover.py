@@ -12,6 +12,7 @@ partition that has grown to all brokers loses a replica.
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Sequence
 from typing import Any
 
@@ -211,12 +212,9 @@ class ReplicaMover:
             request = throttle_request(node_id, rate, topics)
             codes = ""
             while address in self._client.bootstrap and not codes:
-                try:
+                with contextlib.suppress(RequestLost):
                     response = await self._client.call(address, ApiKey.INCREMENTAL_ALTER_CONFIGS, request)
-                except RequestLost:
-                    await self._client.retry_pause()
-                    continue
-                codes = " ".join(error_name(each.error_code) for each in response.responses) if _is_decided(response) else ""
+                    codes = " ".join(error_name(each.error_code) for each in response.responses) if _is_decided(response) else ""
                 if not codes:
                     await self._client.retry_pause()
             self._note(phrase("events.throttle" if rate else "events.lift-throttle", broker=node_id, rate=rate, errors=codes))

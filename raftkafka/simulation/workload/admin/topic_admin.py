@@ -7,6 +7,7 @@ Invariant: an operation that definitely failed changed nothing. An operation wit
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable
 from typing import Any
 
@@ -247,15 +248,12 @@ class Admin(PeriodicClient):
         request = MetadataRequest(topics=[MetadataRequestTopic(name=topic)], allow_auto_topic_creation=False)
         resource = DescribeConfigsResource(resource_type=ResourceType.TOPIC, resource_name=topic, configuration_keys=[CONFIG_KEY])
         while True:
-            try:
+            with contextlib.suppress(RequestLost):
                 metadata = await self._client.call_any_broker(ApiKey.METADATA, request)
                 configs = await self._client.call_any_broker(ApiKey.DESCRIBE_CONFIGS, DescribeConfigsRequest(resources=[resource]))
-            except RequestLost:
-                await self._client.retry_pause()
-                continue
-            found, described = metadata.topics[0], configs.results[0]
-            if found.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-                return NO_TOPIC
-            if found.error_code == ErrorCode.NONE and described.error_code == ErrorCode.NONE:
-                return TopicState(partitions=len(found.partitions), retention_ms=int(described.configs[0].value))
+                found, described = metadata.topics[0], configs.results[0]
+                if found.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+                    return NO_TOPIC
+                if found.error_code == ErrorCode.NONE and described.error_code == ErrorCode.NONE:
+                    return TopicState(partitions=len(found.partitions), retention_ms=int(described.configs[0].value))
             await self._client.retry_pause()

@@ -115,7 +115,8 @@ class TransactionalClient:
         self._end_ms = CARELESS_END_TIMEOUT_MS if is_careless else REQUEST_TIMEOUT_MS
         self._sequences: dict[TopicAndPartition, int] = {}
         self._added: dict[TopicAndPartition | str, None] = {}
-        self._needs_new_epoch = False
+        self.needs_new_epoch = False
+        """Whether `init` must obtain a new epoch before the next transaction."""
         self._has_begun = False
         """Whether anything was sent since the last transaction ended."""
         client.versions.update(
@@ -138,7 +139,7 @@ class TransactionalClient:
         self.producer_id, self.producer_epoch = producer_id, producer_epoch
         self._sequences.clear()
         self._added.clear()
-        self._needs_new_epoch = self._has_begun = False
+        self.needs_new_epoch = self._has_begun = False
 
     def _begin(self) -> None:
         if not self._has_begun:
@@ -166,9 +167,9 @@ class TransactionalClient:
             base_sequence=sequence,
             is_transactional=True,
         )
-        self._needs_new_epoch = True  # if the batch fails, its sequence numbers must not be reused in this epoch
+        self.needs_new_epoch = True  # if the batch fails, its sequence numbers must not be reused in this epoch
         await self._produce(topic_partition, payload)
-        self._needs_new_epoch = False
+        self.needs_new_epoch = False
         self._sequences[topic_partition] = sequence + len(values)
 
     async def _produce(self, topic_partition: TopicAndPartition, payload: bytes) -> None:
@@ -246,7 +247,7 @@ class TransactionalClient:
                 if self.has_own_epoch:
                     self._become(response.producer_id, response.producer_epoch)
                 self._added.clear()
-                self._needs_new_epoch |= is_unsure and not self.has_own_epoch and not self._is_careless
+                self.needs_new_epoch |= is_unsure and not self.has_own_epoch and not self._is_careless
                 return
             if code not in RETRIABLE_ERRORS:
                 if is_unsure and commits:
@@ -257,11 +258,6 @@ class TransactionalClient:
                 self._coordinator.forget()
             await self.client.retry_pause()
         raise EndUnknown(phrase("events.no-response"))
-
-    @property
-    def needs_new_epoch(self) -> bool:
-        """Whether `init` must obtain a new epoch before the next transaction."""
-        return self._needs_new_epoch
 
     async def _request(self, api_key: int, request: object, code_of: Any, link: CoordinatorLink | None = None) -> None:
         """Sends a request to a coordinator until it succeeds. Raises `TransactionFailed` after a non-retriable error or a timeout."""

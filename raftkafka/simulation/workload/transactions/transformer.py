@@ -7,6 +7,8 @@ fetches the committed offset (KIP-98; Kafka Streams' `exactly_once`).
 
 from __future__ import annotations
 
+import contextlib
+
 import attrs
 
 from raftkafka.base.errors import ErrorCode
@@ -122,14 +124,10 @@ class Transformer:
         topics = [OffsetFetchRequestTopics(name=self.source[0], partition_indexes=[self.source[1]])]
         request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group.group, topics=topics)], require_stable=True)
         while True:
-            try:
+            with contextlib.suppress(RequestLost):
                 result = (await group.call(ApiKey.OFFSET_FETCH, request)).groups[0]
-            except RequestLost:
-                result = None
-            if result is not None and result.error_code == ErrorCode.NONE:
-                partition = result.topics[0].partitions[0]
-                if partition.error_code == ErrorCode.NONE:
+                if result.error_code != ErrorCode.NONE:
+                    group.forget()
+                elif (partition := result.topics[0].partitions[0]).error_code == ErrorCode.NONE:
                     return max(0, int(partition.committed_offset))
-            elif result is not None:
-                group.forget()
             await client.retry_pause()

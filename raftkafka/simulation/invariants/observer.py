@@ -24,6 +24,7 @@ from raftkafka.simulation.invariants.balance_checker import BalanceChecker
 from raftkafka.simulation.invariants.client_checker import ClientChecker
 from raftkafka.simulation.invariants.compaction_checker import CompactionChecker
 from raftkafka.simulation.invariants.group_checker import GroupChecker
+from raftkafka.simulation.invariants.groups import stale_commits_rejected
 from raftkafka.simulation.invariants.load_checker import LoadChecker
 from raftkafka.simulation.invariants.memory import ClusterMemory, ProcessMemory, RaftMemory
 from raftkafka.simulation.invariants.metadata_checker import MetadataChecker
@@ -91,7 +92,7 @@ class Invariants:
         self._transactions.listen(recording.transactions)
         recording.on_operation = checker.check_operation
         recording.on_latest_offset = checker.check_end_offset
-        recording.on_offset_commit = checker.check_commit_generation
+        recording.on_offset_commit = stale_commits_rejected
         recording.ends_known = checker.ends_known
         recording.on_deletion = checker.record_deletion
         recording.is_batch_deleted = checker.is_batch_deleted

@@ -12,7 +12,7 @@ from raftkafka.simulation.invariants import shares
 from raftkafka.simulation.invariants.client_checker import ClientChecker
 from raftkafka.simulation.invariants.memory import PartitionMemory, ReplicaView
 from raftkafka.simulation.invariants.mirror import LogMirror
-from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
+from raftkafka.simulation.workload.metadata_cache import TopicAndPartition
 from raftkafka.simulation.workload.share.deliveries import NO_LEADERSHIP, AcquiredRecords
 
 
@@ -62,7 +62,7 @@ class ShareMemberChecker:
 
     def leadership(self, topic_partition: TopicAndPartition, node_id: int) -> int:
         """See `ShareListener`."""
-        partition = self._clients.partition(partition_name(topic_partition))
+        partition = self._clients.partition(topic_partition)
         view = None if partition is None else partition.views.get(node_id)  # type: ignore[call-overload]
         return view.leader_epoch if view is not None and view.leads else NO_LEADERSHIP
 
@@ -72,7 +72,7 @@ class ShareMemberChecker:
         before = self._acquired.setdefault(acquired.topic_partition, {})
         deliveries = self._deliveries.setdefault(acquired.topic_partition, {})
         done = self._done_us.get(acquired.topic_partition, {})
-        partition = self._clients.partition(partition_name(acquired.topic_partition))
+        partition = self._clients.partition(acquired.topic_partition)
         keeps_states = not self._states.is_lost and partition is not None and partition.unclean_epoch < 0
         for offset, _ in acquired.records:
             if offset in before:
@@ -90,5 +90,5 @@ class ShareMemberChecker:
 
     def is_done_up_to(self, topic_partition: TopicAndPartition, offset: int) -> bool:
         """See `ShareListener`."""
-        partition = self._clients.partition(partition_name(topic_partition))
+        partition = self._clients.partition(topic_partition)
         return partition is None or self._states.is_done_up_to(partition.key, offset)

@@ -228,14 +228,7 @@ class SimClient:
             if self._connections.get(address) is not connection:
                 return  # handling the previous response closed the connection
             pending = connection.pending.pop(int.from_bytes(frame[:4], "big"))
-            view = memoryview(frame)
-            _, offset = read_response_header(view, pending.api_key, pending.version)
-            response: Any
-            if pending.api_key == ApiKey.FETCH:
-                response = decode_fetch_response(view, offset, pending.version)
-            else:
-                response_type: type[Any] = APIS[pending.api_key].response
-                response, _ = read_message(response_type, pending.version, view, offset)
+            response = decode_response(memoryview(frame), pending.api_key, pending.version)
             pending.deadline.cancel()
             if address.host in self.damaged_machines and has_corrupt_batch(pending.api_key, response):
                 pending.promise.fail(RequestLost(f"{address.host}: a batch is corrupt", sent=True))
@@ -264,3 +257,12 @@ class SimClient:
         for each in pending:
             each.deadline.cancel()
             each.promise.fail(RequestLost(f"{address.host}: {why}", sent=connection.side is not None))
+
+
+def decode_response(frame: memoryview, api_key: int, version: int) -> Any:
+    """Returns the response in a frame. The key and the version are those of the request."""
+    _, offset = read_response_header(frame, api_key, version)
+    if api_key == ApiKey.FETCH:
+        return decode_fetch_response(frame, offset, version)
+    response_type: type[Any] = APIS[api_key].response
+    return read_message(response_type, version, frame, offset)[0]

@@ -10,11 +10,10 @@ from raftkafka.coordinator.records import LogRecord, decode_batches
 from raftkafka.group.coordinator import GroupCoordinator
 from raftkafka.group.records import GroupChange, GroupMetadata, OffsetChange, decode_change, is_consumer_group_key
 from raftkafka.group.state import GroupState
-from raftkafka.protocol.framing import read_versioned
-from raftkafka.protocol.messages.consumer_protocol import ConsumerProtocolAssignment
 from raftkafka.simulation.invariants import coordinators, groups
 from raftkafka.simulation.invariants.memory import PartitionMemory, ReplicaView
 from raftkafka.simulation.invariants.mirror import LogMirror
+from raftkafka.simulation.workload.groups.assignor import decode_assignment
 
 
 class _Replay:
@@ -113,10 +112,7 @@ class GroupChecker:
 
 
 def _partitions_in(assignment: bytes) -> list[tuple[str, int]]:
-    if not assignment:
-        return []
     try:
-        decoded, _ = read_versioned(ConsumerProtocolAssignment, assignment)
+        return decode_assignment(assignment)
     except DecodeError:
         return []
-    return [(part.topic, partition) for part in decoded.assigned_partitions for partition in part.partitions]

@@ -20,11 +20,11 @@ from raftkafka.coordinator.partitions import partition_for
 from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC, ShareKey
 from raftkafka.group.coordinator import OFFSETS_TOPIC
 from raftkafka.protocol.api_keys import FETCH_KEY, PRODUCE_KEY, ApiKey
-from raftkafka.protocol.fetch_codec import FetchRequestData, decode_fetch_request, decode_fetch_response
-from raftkafka.protocol.framing import RequestHeader, frames_of, read_message, read_request_body, read_request_header, read_response_header
+from raftkafka.protocol.fetch_codec import FetchRequestData, decode_fetch_request
+from raftkafka.protocol.framing import RequestHeader, frames_of, read_request_body, read_request_header
 from raftkafka.protocol.produce_codec import decode_produce_request
-from raftkafka.protocol.registry import APIS
 from raftkafka.share.share_partition import AcknowledgeType
+from raftkafka.simulation.client import decode_response
 from raftkafka.simulation.damage import has_corrupt_batch
 from raftkafka.simulation.invariants import replicas, responses, transactions
 from raftkafka.simulation.invariants.memory import ClusterMemory, PartitionMemory
@@ -92,7 +92,7 @@ class ResponseChecker:
                 pending = self._checks[connection].pop(int.from_bytes(frame[:4], "big"), None)
                 if pending is not None:
                     header, check = pending
-                    response = _decode_response(header, memoryview(frame))
+                    response = decode_response(memoryview(frame), header.api_key, header.api_version)
                     is_damaged = self._services.node_id in self._memory.ever_damaged
                     if not (is_damaged and has_corrupt_batch(header.api_key, response)):  # The client discards such a response.
                         check(response)
@@ -329,14 +329,6 @@ CHECKS: Mapping[int, Callable[[ResponseChecker, Any], Check | None]] = {
     ApiKey.SHARE_FETCH: ResponseChecker._share_fetch,
     ApiKey.SHARE_ACKNOWLEDGE: ResponseChecker._share_acknowledge,
 }
-
-
-def _decode_response(header: RequestHeader, frame: memoryview) -> Any:
-    _, offset = read_response_header(frame, header.api_key, header.api_version)
-    if header.api_key == FETCH_KEY:
-        return decode_fetch_response(frame, offset, header.api_version)
-    response_type: type[Any] = APIS[header.api_key].response
-    return read_message(response_type, header.api_version, frame, offset)[0]
 
 
 def _outcome(state: Transaction) -> bool | None:

@@ -121,7 +121,7 @@ def share_acknowledgement_is_committed(
     Source: KIP-932 (the share coordinator's durable state).
     """
     states = map(decode_state, history.values_since(state_record(share_key, None).key, since))
-    if any(all(_is_final(state, offset) for offset in offsets) for state in states):
+    if any(all(is_final(state, offset) for offset in offsets) for state in states):
         return None
     text = phrase("violations.share-state-not-committed", name=name, first=offsets[0], last=offsets[-1])
     return Breach(text, f"no such state of group {share_key.group_id}", phrase("violations.acknowledged", offset=list(offsets))[:400])
@@ -135,7 +135,8 @@ def offset_of_marker(marker: Marker, history: CommittedHistory, *, since: int) -
     return None
 
 
-def _is_final(state: ShareState, offset: int) -> bool:
+def is_final(state: ShareState, offset: int) -> bool:
+    """Returns whether a share group with this state needs the record at this offset no more."""
     return offset < state.start_offset or any(
         batch.first_offset <= offset < batch.end_offset and batch.state.is_final for batch in state.state_batches
     )

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from raftkafka.base.ids import PartitionKey
-from raftkafka.coordinator.records import LogRecord, decode_batches
+from raftkafka.coordinator.records import decode_batches
 from raftkafka.share.coordinator import ShareCoordinator
 from raftkafka.share.states import ShareStates
 from raftkafka.simulation.invariants import shares
 from raftkafka.simulation.invariants.client_checker import ClientChecker
+from raftkafka.simulation.invariants.load_checker import replay
 from raftkafka.simulation.invariants.memory import PartitionMemory, ReplicaView
 from raftkafka.simulation.invariants.mirror import LogMirror
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition
@@ -34,9 +35,7 @@ class ShareStateChecker:
         if end_offset < memory.true_high_watermark <= mirror.end_offset:
             records, _ = decode_batches(mirror.bytes_between(end_offset, memory.true_high_watermark))
             end_offset = memory.true_high_watermark
-            for record in records:
-                if isinstance(record, LogRecord):
-                    states.replay(record)
+            replay(states, records)
         self._replays[partition] = (states, end_offset)
         if view.high_watermark == view.log_end_offset == end_offset and view.log_start_offset == 0:
             shard = coordinator.active_shard(partition, view.leader_epoch)

@@ -29,6 +29,7 @@ from raftkafka.simulation.components.replication.history import Entry, entries_i
 from raftkafka.simulation.components.replication.pairs import Waiter
 from raftkafka.simulation.components.replication.watched_world import TIMEOUT_MS, Broker, Request, WatchedWorld
 from raftkafka.simulation.components.replication.world import TOPIC
+from raftkafka.simulation.invariants.responses import is_final
 from raftkafka.storage.record_batch import Record, build_batch
 
 GROUP = "workers"
@@ -331,9 +332,7 @@ class Clients:
             for entry in history.all_appended():
                 if entry.key and entry.value and read_key(entry.key) == ShareKey(GROUP, key) and history.is_committed(entry):
                     state = decode_state(entry.value)
-                    if offset < state.start_offset or any(
-                        batch.first_offset <= offset < batch.end_offset and batch.state.is_final for batch in state.state_batches
-                    ):
+                    if is_final(state, offset):
                         return True
         return False
 

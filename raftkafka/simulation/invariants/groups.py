@@ -165,12 +165,8 @@ def group_state_matches_log(partition: int, node_id: int, live: GroupState, repl
             text = phrase("violations.group-differs", node_id=node_id, group_id=group_id, partition=partition)
             return Breach(text, f"log: {replayed.groups.get(group_id)}"[:400], f"live: {live.groups.get(group_id)}"[:400])
         in_memory, others = live.offsets(group_id), replayed.offsets(group_id)
-        if in_memory != others:
-            differing = [
-                topic_partition
-                for topic_partition in dict.fromkeys((*in_memory, *others))
-                if in_memory.get(topic_partition) != others.get(topic_partition)
-            ]
-            text = phrase("violations.group-offset-differs", node_id=node_id, group_id=group_id, place=differing[0], partition=partition)
-            return Breach(text, f"log: {others.get(differing[0])}", f"live: {in_memory.get(differing[0])}")
+        for place in dict.fromkeys((*in_memory, *others)):
+            if in_memory.get(place) != others.get(place):
+                text = phrase("violations.group-offset-differs", node_id=node_id, group_id=group_id, place=place, partition=partition)
+                return Breach(text, f"log: {others.get(place)}", f"live: {in_memory.get(place)}")
     return None

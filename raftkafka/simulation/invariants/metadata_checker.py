@@ -39,14 +39,11 @@ class MetadataChecker:
         for node_id in memory.retired:
             metadata.nothing_refers_to_a_removed_broker(node_id, after, [voter for voter, _ in memory.raft.voters])
         restarted: dict[NodeId, bool] = {}
-        if after.brokers is not before.brokers:
-            for node_id, broker in before.brokers.items():
-                now = after.brokers.get(node_id)
-                restarted[node_id] = now is None or now.broker_epoch != broker.broker_epoch
-                if now is not None and now is not broker:
-                    metadata.broker_epochs_monotonic(node_id, broker, now)
-        else:
-            restarted = dict.fromkeys(before.brokers, False)
+        for node_id, broker in before.brokers.items():
+            now = after.brokers.get(node_id)
+            restarted[node_id] = now is None or now.broker_epoch != broker.broker_epoch
+            if now is not None and now is not broker:
+                metadata.broker_epochs_monotonic(node_id, broker, now)
         brokers_changed = after.brokers is not before.brokers
         policies = TopicPolicy(before, self._settings), TopicPolicy(after, self._settings)
         for topic_id, topic in after.topics.by_id.items():

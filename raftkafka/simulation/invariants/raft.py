@@ -300,12 +300,7 @@ def pre_vote(before: RaftView, view: RaftView, memory: RaftMemory) -> Breach | N
     Hazard: an isolated node keeps increasing its epoch, and deposes a healthy leader when it reconnects.
     Source: the thesis, 9.6; KIP-996.
     """
-    if (
-        isinstance(view.role, Prospective)
-        and isinstance(before.role, Prospective)
-        and view.role is before.role
-        and view.epoch != before.epoch
-    ):
+    if isinstance(view.role, Prospective) and view.role is before.role and view.epoch != before.epoch:
         return Breach(phrase("violations.pre-vote-increased-epoch", who=view.node_id), str(before), str(view))
     opened = view.epoch > before.epoch and view.voted_for == view.node_id
     if not opened or isinstance(before.role, Prospective) or len(view.voters) == 1:

@@ -180,7 +180,7 @@ class ReplicaChecker:
                 self._transaction_checker.check(view, memory, mirror, self._transactions)
             elif partition.topic == SHARE_STATE_TOPIC and mirror is not None:
                 self._share_checker.check(view, memory, mirror, self._share.coordinator)
-        if truncated and self._is_registered:
+        if truncated and self._memory.is_registered(self._node_id):
             replicas.leader_candidate_completeness(view, memory)
         if truncated and before is not None:
             replicas.no_global_loss(view.name, memory)
@@ -297,10 +297,6 @@ class ReplicaChecker:
         for other in memory.views.values():
             if other.log_end_offset < view.high_watermark and self._memory.is_registered(other.node_id):
                 replicas.leader_candidate_completeness(other, memory)
-
-    @property
-    def _is_registered(self) -> bool:
-        return self._memory.is_registered(self._node_id)
 
     def _note_caught_up(self, view: ReplicaView, memory: PartitionMemory) -> None:
         """Records that a replica has caught up after an unclean restart."""

@@ -13,10 +13,11 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import DirectoryId, NodeId, PartitionKey, TopicId
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.base.scheduler import CooperativeScheduler
+from raftkafka.broker.quorum.metadata_publisher import snapshot_delta
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.config.topic import LogConfig
 from raftkafka.metadata.control_messages import AlterPartition, AlterPartitionReply, AlterPartitionResult
-from raftkafka.metadata.image import ImageEntry, MetadataDelta, MetadataImage
+from raftkafka.metadata.image import ImageEntry, MetadataImage
 from raftkafka.metadata.records import (
     BrokerRegistrationChangeRecord,
     PartitionChangeRecord,
@@ -42,10 +43,11 @@ from raftkafka.replication.fetch_service import UNREAD_FOLLOWER_LINGER_MS
 from raftkafka.replication.partition import Leader, Partition
 from raftkafka.replication.replica_manager import ReplicaManager
 from raftkafka.replication.values import FetchDone, FetchReply, ProduceEntry
+from raftkafka.simulation.components.replication.history import stored_entries
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.record_batch import Record as LogRecord
-from raftkafka.storage.record_batch import build_batch, decode_records, patch_offset_and_epoch, read_header
+from raftkafka.storage.record_batch import build_batch, patch_offset_and_epoch
 from raftkafka.storage.removal import Reason
 
 TOPIC_ID = TopicId(b"topic-0123456789")
@@ -61,16 +63,6 @@ def batch(*payloads: str, producer_id: int = -1, producer_epoch: int = -1, base_
     """Returns a record batch with these values."""
     records = [LogRecord(0, START_MS, None, payload.encode(), ()) for payload in payloads]
     return bytearray(build_batch(records, producer_id=producer_id, producer_epoch=producer_epoch, base_sequence=base_sequence))
-
-
-def everything(image: MetadataImage) -> MetadataDelta:
-    """Returns the first delta that a broker applies, in which the whole image is new."""
-    return MetadataDelta(
-        changed_partitions={key: None for key, _ in image.topics.partitions()},
-        removed_topics={},
-        changed_brokers=dict.fromkeys(image.brokers),
-        changed_configs={},
-    )
 
 
 @attrs.define(eq=False)
@@ -132,16 +124,7 @@ class Node:
 
     def records(self, key: PartitionKey = KEY) -> list[tuple[int, str]]:
         """Returns the (leader epoch, value) of all records in the log, in order."""
-        log = self.partition(key).log
-        found: list[tuple[int, str]] = []
-        offset = log.log_start_offset
-        while offset < log.log_end_offset:
-            read = log.read(offset, max_bytes=1)
-            data = b"".join(bytes(buffer) for buffer in read.records)
-            epoch = read_header(data).partition_leader_epoch
-            found += [(epoch, (record.value or b"").decode()) for record in decode_records(data)]
-            offset = read.next_offset
-        return found
+        return [(entry.leader_epoch, (entry.value or b"").decode()) for entry in stored_entries(self.partition(key).log)]
 
     def kinds(self) -> list[str]:
         return [event.kind for event in self.observed]
@@ -238,7 +221,9 @@ class World:
             own = node.image.brokers.get(node.node_id)
             if own is None or own.broker_epoch < node.broker_epoch:
                 continue  # the broker has not yet applied its own registration
-            node.manager.apply_metadata(node.image, delta if node.publishing else everything(node.image), self.now_ms)
+            if not node.publishing:
+                delta = snapshot_delta(MetadataImage(cluster_id=node.image.cluster_id), node.image)
+            node.manager.apply_metadata(node.image, delta, self.now_ms)
             node.publishing = True
         self.process_pending(node)
 
@@ -395,11 +380,7 @@ class World:
         """Advances the clock in steps, and delivers messages after each."""
         end_ms = self.now_ms + duration_ms
         while self.now_ms < end_ms:
-            self.now_ms = min(self.now_ms + step_ms, end_ms)
-            for node in self.nodes.values():
-                if node.node_id not in self.down and node.manager.next_deadline_ms() <= self.now_ms:
-                    node.manager.tick(self.now_ms, self.now_ms)
-                    self.process_pending(node)
+            self.tick(min(step_ms, end_ms - self.now_ms))
             self.run()
 
     def process_pending(self, node: Node) -> None:

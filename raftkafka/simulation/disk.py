@@ -292,10 +292,7 @@ class SimDisk:
 
     def map_words(self, path: str) -> MappedWords:
         self.raise_if_failed(path)
-        node = self._find(path)
-        if not isinstance(node, _Content):
-            raise DiskError(path, "no such file")
-        return _MappedContent(node)
+        return _MappedContent(self._file(path))
 
     def exists(self, path: str) -> bool:
         return self._find(path) is not None and not self._fails(path)

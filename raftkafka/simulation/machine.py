@@ -157,8 +157,7 @@ class Machine:
             self._end_process()
             self.disk.crash(self.rng)
             self._powered = False
-            self.loss_count += 1
-            self._context.changed(self)
+            self.record_data_loss()
 
     def record_data_loss(self) -> None:
         """Records that a fault removed data from the disk while no process was running."""

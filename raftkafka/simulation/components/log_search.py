@@ -469,7 +469,6 @@ class LogSearch:
     # Restarts
 
     def _start(self) -> None:
-        self._disk.changes_before_kill = None
         self._disk.kill()
         self._persists.clear()
         self._model.rebuilds_producers()

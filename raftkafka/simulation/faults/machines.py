@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from functools import partial
 
 from raftkafka.simulation.events import US_PER_MS, Event
 from raftkafka.simulation.faults.values import ACTIONS, Fault, Undo
@@ -42,12 +43,7 @@ def kill_all(world: World, fault: Fault) -> Undo:
     """Kills all processes at the same moment. No written data is lost."""
     for machine in world.machines.values():
         machine.kill()
-
-    def undo() -> None:
-        for machine in world.machines.values():
-            machine.start()
-
-    return undo
+    return world.start
 
 
 @ACTIONS.register("kill-all-staggered")
@@ -58,16 +54,10 @@ def kill_all_staggered(world: World, fault: Fault) -> Undo:
     """
     rng = random.Random(f"staggered/{fault.amount}")
     order = [world.machines[name] for name in rng.sample(world.members, len(world.members))]
-    start_all = kill_all(world, fault)
+    kill_all(world, fault)
     latest_us = fault.duration_ms * US_PER_MS // 2
     scheduled = [world.heap.after(rng.randint(0, latest_us), machine.start) for machine in order[:-1]]
-
-    def undo() -> None:
-        for event in scheduled:
-            event.cancel()
-        start_all()
-
-    return undo
+    return partial(_cancel_and_start_all, world, scheduled)
 
 
 @ACTIONS.register("rolling-restart")
@@ -78,14 +68,7 @@ def rolling_restart(world: World, fault: Fault) -> Undo:
     for index, machine in enumerate(world.machines.values()):
         scheduled.append(world.heap.after(index * 2 * step_us, machine.stop))
         scheduled.append(world.heap.after((index * 2 + 1) * step_us, machine.start))
-
-    def undo() -> None:
-        for event in scheduled:
-            event.cancel()
-        for machine in world.machines.values():
-            machine.start()
-
-    return undo
+    return partial(_cancel_and_start_all, world, scheduled)
 
 
 @ACTIONS.register("wall-clock-jump")
@@ -120,3 +103,9 @@ def set_setting(world: World, fault: Fault) -> Undo:
     key, _, value = fault.setting.partition("=")
     world.reconfigure(key, value)
     return lambda: None
+
+
+def _cancel_and_start_all(world: World, scheduled: list[Event]) -> None:
+    for event in scheduled:
+        event.cancel()
+    world.start()

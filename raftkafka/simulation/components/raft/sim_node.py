@@ -23,7 +23,6 @@ class SimNode:
         self.incarnation = 0
         self.values: list[bytes] = []
         self.applied = 0
-        self.applied_epoch = 0
         self.snapshot_at = 0
         self.sets_seen: tuple[VoterSet, ...] = ()
         """The current and the previous voter set in the node's log, as of its last event."""

@@ -147,7 +147,6 @@ class Simulation:
         )
         node.values = []
         node.applied = 0
-        node.applied_epoch = 0
         node.snapshot_at = 0
         if self.swarm.wipes:
             for contact in self.nodes:
@@ -216,10 +215,9 @@ class Simulation:
             case Committed(entries=entries):
                 self._apply(node, entries)
                 self.log(f"{node.node_id} committed below {entries[-1].offset + 1}")
-            case SnapshotLoaded(end_offset=end_offset, epoch=epoch, data=data):
+            case SnapshotLoaded(end_offset=end_offset, data=data):
                 node.values = msgpack.unpackb(data)
                 node.applied = end_offset
-                node.applied_epoch = epoch
                 node.snapshot_at = end_offset
                 committed = [e.data for e in self.memory.committed[:end_offset] if e is not None and e.kind is EntryKind.DATA]
                 require(node.values == committed, "Q8", f"the snapshot of node {node.node_id} differs from what was committed")
@@ -250,12 +248,12 @@ class Simulation:
             first = self._committed_voters.setdefault(end_offset, voters)
             require(voters == first, "Q8", f"node {node.node_id} has the voters {voters} at offset {end_offset}, but another had {first}")
         node.values += [entry.data for entry in entries if entry.kind is EntryKind.DATA]
-        node.applied, node.applied_epoch = entries[-1].offset + 1, entries[-1].epoch
+        node.applied = entries[-1].offset + 1
         if isinstance(node.state.role, Leader):
             self.acknowledged += [entry.data for entry in entries if entry.kind is EntryKind.DATA and entry.epoch == node.state.epoch]
         if node.applied - node.snapshot_at >= self.swarm.snapshot_every:
             node.snapshot_at = node.applied
-            self.after(self.rng.randint(0, 50), self._snapshot(node, node.applied, node.applied_epoch, msgpack.packb(node.values)))
+            self.after(self.rng.randint(0, 50), self._snapshot(node, node.applied, entries[-1].epoch, msgpack.packb(node.values)))
 
     def _snapshot(self, node: SimNode, end_offset: int, epoch: int, data: bytes) -> Callable[[], None]:
         return self._guarded(node, lambda driver: driver.save_snapshot(end_offset, epoch, data, self.now_ms))

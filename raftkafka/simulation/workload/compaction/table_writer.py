@@ -6,8 +6,6 @@ from collections.abc import Sequence
 
 from jepsen_like.history import OpType
 from raftkafka.base.texts import phrase
-from raftkafka.protocol.api_keys import ApiKey
-from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest
 from raftkafka.simulation.client import SimClient
 from raftkafka.simulation.workload.compaction.table import TABLE_TOPIC, Table
 from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition, partition_name
@@ -115,9 +113,7 @@ class TableWriter:
             queue.restart("the producer restarted")
 
     async def _get_id(self) -> None:
-        request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=60_000)
-        response = await self._client.call_with_retries(ApiKey.INIT_PRODUCER_ID, request, until=lambda response: not response.error_code)
-        self._identity.producer_id, self._identity.producer_epoch = response.producer_id, response.producer_epoch
+        await self._identity.request_id(self._client)
         self._broken = False
         for queue in self._queues.values():
             queue.held = False

@@ -29,6 +29,7 @@ import attrs
 from raftkafka.base.errors import RETRIABLE, ErrorCode
 from raftkafka.base.texts import phrase
 from raftkafka.protocol.api_keys import ApiKey
+from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest
 from raftkafka.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from raftkafka.simulation.client import RETRY_MS, Address, RequestLost, SimClient
 from raftkafka.simulation.clock import EPOCH_MS
@@ -66,6 +67,12 @@ class Identity:
         self.producer_id = -1
         self.producer_epoch = -1
         self.stream = 0
+
+    async def request_id(self, client: SimClient) -> None:
+        """Obtains a new producer id, and retries until that succeeds."""
+        request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=60_000)
+        response = await client.call_with_retries(ApiKey.INIT_PRODUCER_ID, request, until=lambda response: not response.error_code)
+        self.producer_id, self.producer_epoch = response.producer_id, response.producer_epoch
 
 
 @attrs.define(eq=False, kw_only=True)

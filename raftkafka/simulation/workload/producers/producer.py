@@ -18,8 +18,6 @@ import attrs
 
 from jepsen_like.history import OpType
 from raftkafka.base.texts import phrase
-from raftkafka.protocol.api_keys import ApiKey
-from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest
 from raftkafka.simulation.client import SimClient
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition, partition_name
@@ -192,9 +190,7 @@ class Producer:
             self._client.heap.spawn(self._get_id())
 
     async def _get_id(self) -> None:
-        request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=60_000)
-        response = await self._client.call_with_retries(ApiKey.INIT_PRODUCER_ID, request, until=lambda response: not response.error_code)
-        self._identity.producer_id, self._identity.producer_epoch = response.producer_id, response.producer_epoch
+        await self._identity.request_id(self._client)
         self._renewing = False
         self._hold(False)
 

@@ -7,12 +7,10 @@ from collections.abc import Collection, Iterator
 from raftkafka.base.ids import NodeId
 from raftkafka.broker.node import BrokerNode
 from raftkafka.metadata.image import MetadataImage, PartitionRegistration
+from raftkafka.simulation.cluster import LOG_DIR
 from raftkafka.simulation.machine import Machine
 from raftkafka.simulation.world import World
 from raftkafka.storage.directories.meta_properties import read_meta_properties
-
-METADATA_LOG_DIR = "data"
-"""The log directory that `simulation.cluster` formats for the metadata log."""
 
 
 def running_nodes(world: World) -> Iterator[tuple[str, BrokerNode]]:
@@ -160,7 +158,7 @@ def can_lose_disk(world: World, name: str) -> bool:
 
 def _directory_of(machine: Machine) -> bytes | None:
     """Returns the id of the metadata log's directory, or all zeros if the disk is not formatted."""
-    meta = read_meta_properties(machine.disk, METADATA_LOG_DIR)
+    meta = read_meta_properties(machine.disk, LOG_DIR)
     return meta.directory_id if meta is not None else bytes(16)
 
 

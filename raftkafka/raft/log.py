@@ -1,4 +1,4 @@
-"""The in-memory log: the entries after the last snapshot, and an index of the offset at which each epoch starts.
+"""The in-memory log: the entries after the last snapshot. They are sorted by epoch, so a binary search finds where an epoch ends.
 
 Invariants
 - Offsets are contiguous from `start_offset` to `end_offset`, and epochs never decrease.
@@ -20,12 +20,10 @@ from raftkafka.raft.messages import Entry
 class RaftLog:
     """The entries that follow the snapshot."""
 
-    __slots__ = ("_entries", "_epoch_starts", "_epochs", "end_offset", "start_epoch", "start_offset")
+    __slots__ = ("_entries", "end_offset", "start_epoch", "start_offset")
 
     def __init__(self, *, start_offset: int = 0, start_epoch: int = 0, entries: Sequence[Entry] = ()) -> None:
         self._entries: list[Entry] = []
-        self._epochs: list[int] = []
-        self._epoch_starts: list[int] = []
         self.start_offset = self.end_offset = start_offset
         self.start_epoch = start_epoch
         self.append(entries)
@@ -37,7 +35,13 @@ class RaftLog:
     @property
     def epoch_starts(self) -> tuple[tuple[int, int], ...]:
         """The (epoch, offset of its first entry) of each epoch in the log."""
-        return tuple(zip(self._epochs, self._epoch_starts, strict=True))
+        starts = []
+        offset = self.start_offset
+        while offset < self.end_offset:
+            epoch = self.epoch_at(offset)
+            starts.append((epoch, offset))
+            _, offset = self.end_offset_for(epoch)
+        return tuple(starts)
 
     def epoch_at(self, offset: int) -> int:
         """Returns the epoch of the entry at `offset`. For `start_offset - 1` that is the snapshot's epoch, or 0 without a snapshot."""
@@ -77,9 +81,6 @@ class RaftLog:
         for entry in entries:
             assert entry.offset == self.end_offset, f"entry {entry.offset} does not follow {self.end_offset}"
             assert entry.epoch >= self.last_epoch, f"epoch {entry.epoch} follows {self.last_epoch}"
-            if not self._epochs or self._epochs[-1] != entry.epoch:
-                self._epochs.append(entry.epoch)
-                self._epoch_starts.append(entry.offset)
             self._entries.append(entry)
             self.end_offset += 1
 
@@ -88,24 +89,13 @@ class RaftLog:
         assert self.start_offset <= end_offset <= self.end_offset
         del self._entries[end_offset - self.start_offset :]
         self.end_offset = end_offset
-        while self._epoch_starts and self._epoch_starts[-1] >= end_offset:
-            self._epoch_starts.pop()
-            self._epochs.pop()
 
     def trim(self, start_offset: int) -> None:
         """Removes the entries below `start_offset`, which a snapshot now covers."""
         assert self.start_offset <= start_offset <= self.end_offset
-        self.start_epoch = self.epoch_at(start_offset - 1) if start_offset > self.start_offset else self.start_epoch
+        self.start_epoch = self.epoch_at(start_offset - 1)
         del self._entries[: start_offset - self.start_offset]
         self.start_offset = start_offset
-        kept = bisect_right(self._epoch_starts, start_offset) - 1
-        if kept > 0:
-            del self._epochs[:kept], self._epoch_starts[:kept]
-        if not self._entries:
-            self._epochs.clear()
-            self._epoch_starts.clear()
-        elif self._epoch_starts[0] < start_offset:
-            self._epoch_starts[0] = start_offset
 
     def reset(self, start_offset: int, start_epoch: int) -> None:
         """Removes all entries. The log continues after a snapshot that ends at `start_offset`."""
@@ -118,11 +108,8 @@ class RaftLog:
 
         All entries below `start_offset` are treated as having `start_epoch`. They are committed, so logs cannot diverge there.
         """
-        found = bisect_right(self._epochs, epoch) - 1
-        if found < 0:
-            return min(self.start_epoch, epoch), self.start_offset
-        ends_at = self._epoch_starts[found + 1] if found + 1 < len(self._epochs) else self.end_offset
-        return self._epochs[found], ends_at
+        end_offset = self.start_offset + bisect_right(self._entries, epoch, key=lambda entry: entry.epoch)
+        return min(self.epoch_at(end_offset - 1), epoch), end_offset
 
 
 class Terms(Mapping[int, int]):

@@ -30,6 +30,7 @@ def test_trimmed_and_truncated_log_equals_the_slice_of_a_list(epochs: list[int],
     assert log.start_epoch == ([0, *epochs][start])
     for offset in range(start, end):
         assert log.epoch_at(offset) == epochs[offset]
+    assert log.epoch_starts == tuple((epoch, epochs.index(epoch, start)) for epoch in sorted(set(epochs[start:end])))
 
 
 @given(EPOCHS, st.integers(0, 9), st.data())

@@ -101,13 +101,13 @@ class RaftDriver:
         if distrust is not None:
             kind = "metadata-log-copied" if distrust.reason == COPY_REASON else "metadata-log-damaged"
             self._queue.append(observed(kind, reason=distrust.reason))
-        if loaded.truncated_bytes:
-            self._queue.append(observed("torn-tail-truncated", bytes=loaded.truncated_bytes))
+        if loaded.log.truncated_bytes and not loaded.log.loss:
+            self._queue.append(observed("torn-tail-truncated", bytes=loaded.log.truncated_bytes))
         self._node.start(
             epoch=loaded.epoch,
             voted_for=loaded.voted_for,
             snapshot=loaded.snapshot,
-            entries=loaded.entries,
+            entries=loaded.log.entries,
             initial_voters=loaded.initial_voters,
             is_rejoining=distrust is not None,
             required_end_offset=0 if distrust is None else distrust.required_end_offset,

@@ -40,7 +40,6 @@ from raftkafka.raft.inspection import (
     SET_ASIDE_PREFIX,
     SNAPSHOT_FILE,
     VOTE_FILE,
-    Distrust,
     Inspection,
     encode_distrust,
     inspect_files,
@@ -86,20 +85,6 @@ def write_whole_log(disk: Disk, directory: str, source: Inspection, *, sequence:
     return path
 
 
-@attrs.frozen(kw_only=True)
-class LoadedState:
-    """The state that was read from disk. `truncated_bytes` is the size of the torn tail that recovery discarded."""
-
-    epoch: int
-    voted_for: NodeId | None
-    snapshot: Snapshot | None
-    entries: tuple[Entry, ...]
-    truncated_bytes: int
-    initial_voters: VoterSet | None = None
-    """The voter set that the node was formatted with. None if the static voter set applies."""
-    distrust: Distrust | None = None
-
-
 @attrs.define(eq=False, kw_only=True)
 class _Segment:
     sequence: int
@@ -143,7 +128,7 @@ class RaftStore:
 
     # -- startup
 
-    def load(self) -> LoadedState:
+    def load(self) -> Inspection:
         """Loads what is readable. Raises `NewerFormat`, without changing any file, if a newer release wrote the files."""
         disk, directory = self._disk, self._directory
         disk.make_dir(directory)
@@ -168,15 +153,7 @@ class RaftStore:
             self._distrusted = found
             disk.replace_file(f"{directory}/{REJOINING_FILE}", encode_distrust(found.distrust))
             self.written += 1  # The segments still need their fsync.
-        return LoadedState(
-            epoch=found.epoch,
-            voted_for=found.voted_for,
-            snapshot=found.snapshot,
-            entries=tuple(log.entries),
-            truncated_bytes=0 if log.loss else log.truncated_bytes,
-            initial_voters=found.initial_voters,
-            distrust=found.distrust,
-        )
+        return found
 
     # -- rejoining
 

@@ -93,7 +93,7 @@ def test_crash_does_not_join_new_entries_to_replaced_log() -> None:
         follower.disk.crash(random.Random(seed))
         loaded = RaftStore(follower.disk, "raft").load()
         assert loaded.snapshot is None
-        survivors.add(loaded.entries)
+        survivors.add(tuple(loaded.log.entries))
     assert survivors == {old, old[:6]}
 
 

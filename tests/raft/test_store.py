@@ -83,13 +83,13 @@ def test_recovery_keeps_durable_entries_and_a_prefix_of_the_rest(seed: int) -> N
             case "kill":
                 disk.kill()
                 loaded = RaftStore(disk, "raft").load()
-                assert list(loaded.entries) == list(log.entries(log.start_offset, log.end_offset))
+                assert list(loaded.log.entries) == list(log.entries(log.start_offset, log.end_offset))
                 store = opened(disk)
-                durable = list(loaded.entries)
+                durable = list(loaded.log.entries)
             case "crash":
                 disk.crash(rng)
                 loaded = RaftStore(disk, "raft").load()
-                survived = list(loaded.entries)
+                survived = list(loaded.log.entries)
                 assert loaded.distrust is None
                 assert survived[: len(durable)] == durable
                 assert (loaded.snapshot.end_offset if loaded.snapshot else 0) == log.start_offset
@@ -126,13 +126,13 @@ def test_full_disk_loses_no_durable_data(seed: int) -> None:
         loaded = RaftStore(disk, "raft").load()
         assert loaded.distrust is None
         assert (loaded.snapshot.end_offset if loaded.snapshot else 0) == start
-        assert list(loaded.entries)[: durable - start] == [entry for at in range(start, durable) for entry in batch(at, 1)]
+        assert list(loaded.log.entries)[: durable - start] == [entry for at in range(start, durable) for entry in batch(at, 1)]
         disk.capacity_bytes = None
     store = opened(disk)
-    end_offset = start + len(loaded.entries)
+    end_offset = start + len(loaded.log.entries)
     store.write_entries(end_offset, batch(end_offset, 1))
     persist(disk, store)
-    assert len(RaftStore(disk, "raft").load().entries) == end_offset + 1 - start
+    assert len(RaftStore(disk, "raft").load().log.entries) == end_offset + 1 - start
 
 
 def test_a_vote_is_read_back() -> None:
@@ -238,8 +238,9 @@ def test_frames_after_a_non_durable_gap_are_a_torn_tail() -> None:
     disk.kill()
     disk.flip_bit(segment_path(disk), 40)
     loaded = RaftStore(disk, "raft").load()
-    assert len(loaded.entries) == 1
-    assert loaded.truncated_bytes > 0
+    assert len(loaded.log.entries) == 1
+    assert loaded.log.truncated_bytes > 0
+    assert not loaded.log.loss
 
 
 def test_old_segments_are_deleted_only_after_snapshot_is_durable() -> None:

@@ -80,7 +80,8 @@ class RaftDriver:
         self.state = self._node.state
         """The node's state. Callers must not modify it."""
         self.next_deadline_ms = self._node.next_deadline_ms
-        self._store = RaftStore(disk, directory, unsafe_rename_before_fsync=config.unsafe_skips(Rule.SYNC_BEFORE_RENAMING))
+        self.store = RaftStore(disk, directory, unsafe_rename_before_fsync=config.unsafe_skips(Rule.SYNC_BEFORE_RENAMING))
+        """The node's files, exposed so that invariant checkers can see which part of the state is durable."""
         self._queue: deque[_Queued] = deque()
         self._at_once: list[ApplicationEffect] = []
         self._next_token = 1
@@ -96,7 +97,7 @@ class RaftDriver:
 
         Raises `NewerFormat` if a newer release wrote the files.
         """
-        loaded = self._store.load()
+        loaded = self.store.load()
         distrust = loaded.distrust
         if distrust is not None:
             kind = "metadata-log-copied" if distrust.reason == COPY_REASON else "metadata-log-damaged"
@@ -153,8 +154,8 @@ class RaftDriver:
         """Reports that the `Persist` with this token has completed."""
         assert token == self._persisting, f"persisted {token}, but {self._persisting} is in flight"
         self._persisting = None
-        self._store.complete_persist()
-        self._node.log_persisted(self._store.durable_end_offset)
+        self.store.complete_persist()
+        self._node.log_persisted(self.store.durable_end_offset)
         self._write()
 
     # -- requests from the application
@@ -207,11 +208,6 @@ class RaftDriver:
         self._node.save_snapshot(end_offset=end_offset, epoch=epoch, data=data)
         self._write()
 
-    @property
-    def store(self) -> RaftStore:
-        """The node's files, exposed so that invariant checkers can see which part of the state is durable."""
-        return self._store
-
     def status(self, now_ms: int) -> RaftStatus:
         return status_of(self.state, now_ms)
 
@@ -233,13 +229,13 @@ class RaftDriver:
         while self._queue:
             effect = self._queue[0]
             if isinstance(effect, _QueuedBarrier):
-                if effect.written > self._store.durable_writes:
+                if effect.written > self.store.durable_writes:
                     break
             else:
                 out.append(effect)
             self._queue.popleft()
-        if self._persisting is None and self._store.written > self._store.durable_writes:
-            writes, syncs = self._store.begin_persist()
+        if self._persisting is None and self.store.written > self.store.durable_writes:
+            writes, syncs = self.store.begin_persist()
             self._persisting = self._next_token
             self._next_token += 1
             out.append(Persist(self._persisting, writes, syncs))
@@ -260,7 +256,7 @@ class RaftDriver:
             self._failure = error
 
     def _execute(self, effects: Sequence[NodeEffect]) -> None:
-        store = self._store
+        store = self.store
         for effect in effects:
             match effect:
                 case SendAtOnce():

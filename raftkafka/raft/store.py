@@ -106,7 +106,8 @@ class RaftStore:
         self._segments: list[_Segment] = []
         self._next_sequence = 1
         self._end_offset = 0
-        self._durable_end_offset = 0
+        self.durable_end_offset = 0
+        """The offset below which the log is durable."""
         self.durable_vote: tuple[int, NodeId | None] = (0, None)
         """The epoch and the vote that are durable on disk."""
         self._written_vote: tuple[int, NodeId | None] = (0, None)
@@ -143,7 +144,7 @@ class RaftStore:
         self.durable_vote = self._begun_vote = self._written_vote = (found.epoch, found.voted_for)
         self._segments = [_Segment(sequence=file.sequence, path=file.path, end_offset=end) for file, end in log.segments]
         self._end_offset = log.end_offset
-        self._durable_end_offset = log.start_offset
+        self.durable_end_offset = log.start_offset
         self._pending_syncs = {segment.path: None for segment in self._segments}
         if found.distrust is None:
             self.durable_vote = found.stored_vote  # A power failure can still remove the entries that show a higher epoch.
@@ -200,7 +201,7 @@ class RaftStore:
             self._begin_segment(start_offset)
         segment = self._segments[-1]
         assert segment.file is not None
-        segment.file.append(encode_entries(entries, durable_end_offset=self._durable_end_offset))
+        segment.file.append(encode_entries(entries, durable_end_offset=self.durable_end_offset))
         self._end_offset = segment.end_offset = start_offset + len(entries)
         self._pending_syncs[segment.path] = None
         self.written += 1
@@ -208,7 +209,7 @@ class RaftStore:
     def _begin_segment(self, base_offset: int) -> None:
         for segment in self._segments:
             segment.end_offset = min(segment.end_offset, base_offset)
-        self._durable_end_offset = min(self._durable_end_offset, base_offset)
+        self.durable_end_offset = min(self.durable_end_offset, base_offset)
         self._begun_end_offset = min(self._begun_end_offset, base_offset)
         self._close_last_segment()
         path = segment_path(self._directory, sequence=self._next_sequence, base_offset=base_offset)
@@ -234,7 +235,7 @@ class RaftStore:
             self._pending_deletes.append(segment.path)
         if reset:
             self._end_offset = snapshot.end_offset
-            self._durable_end_offset = min(self._durable_end_offset, snapshot.end_offset)
+            self.durable_end_offset = min(self.durable_end_offset, snapshot.end_offset)
             self._begun_end_offset = min(self._begun_end_offset, snapshot.end_offset)
 
     def _replace(self, name: str, data: bytes) -> None:
@@ -254,11 +255,6 @@ class RaftStore:
         """Whether the latest epoch and vote are durable."""
         return self.durable_vote == self._written_vote
 
-    @property
-    def durable_end_offset(self) -> int:
-        """The offset below which the log is durable."""
-        return self._durable_end_offset
-
     def begin_persist(self) -> tuple[tuple[FileWrite, ...], tuple[str, ...]]:
         """Returns the files to replace and the files to fsync in order to make all writes so far durable."""
         writes, syncs = tuple(self._pending_writes.values()), tuple(self._pending_syncs)
@@ -272,7 +268,7 @@ class RaftStore:
     def complete_persist(self) -> None:
         """Records that the `Persist` in flight has completed, writes a checkpoint, and deletes the files that it made obsolete."""
         self.durable_writes, self.durable_vote = self._begun, self._begun_vote
-        self._durable_end_offset = max(self._durable_end_offset, self._begun_end_offset)
+        self.durable_end_offset = max(self.durable_end_offset, self._begun_end_offset)
         if self._begun_sequence is not None:
             checkpoint = Checkpoint(epoch=self.durable_vote[0], sequence=self._begun_sequence, end_offset=self._begun_end_offset)
             append_checkpoint(self._disk, self._directory, checkpoint)

@@ -28,7 +28,7 @@ from raftkafka.raft import rejoining
 from raftkafka.raft.effects import LeadershipGained
 from raftkafka.raft.lease import leader_is_unreachable, leader_silence_ms, predecessor
 from raftkafka.raft.messages import EntryKind, LeaderHint, ObserveRequest, VoteRequest, VoteResponse
-from raftkafka.raft.replication import append_single, new_leader
+from raftkafka.raft.replication import append_batch, new_leader
 from raftkafka.raft.roles import Candidate, Follower, Leader, Prospective, Unattached
 from raftkafka.raft.state import RaftState
 from raftkafka.raft.voters import encode_voters
@@ -174,10 +174,10 @@ def become_leader(state: RaftState, now_ms: int, *, is_unanimous: bool = False) 
     state.observe("became-leader", epoch=state.epoch, start_offset=state.log.end_offset)
     state.set_leader(state.node_id)
     state.emit(gained)
-    append_single(state, EntryKind.LEADER_CHANGE)
+    append_batch(state, [b""], EntryKind.LEADER_CHANGE)
     if state.history.is_dynamic and state.history.last_change < 0 and state.log.start_offset == 0:
         # Copy the initial voter set into the log, because nodes that join later do not have the initial-voters file.
-        append_single(state, EntryKind.VOTERS, encode_voters(state.voters))
+        append_batch(state, [encode_voters(state.voters)], EntryKind.VOTERS)
 
 
 # -- the voter's side

@@ -28,7 +28,7 @@ import attrs
 
 from raftkafka.base.ids import NodeId
 from raftkafka.raft.messages import EntryKind
-from raftkafka.raft.replication import append_single, new_replica
+from raftkafka.raft.replication import append_batch, new_replica
 from raftkafka.raft.roles import Leader
 from raftkafka.raft.state import RaftState
 from raftkafka.raft.voters import Voter, VoterSet, encode_voters
@@ -142,7 +142,7 @@ def _require_majority(state: RaftState, voters: VoterSet, now_ms: int) -> None:
 def _change(state: RaftState, voters: VoterSet, now_ms: int) -> int:
     role = state.role
     assert isinstance(role, Leader)
-    offset = append_single(state, EntryKind.VOTERS, encode_voters(voters))
+    offset = append_batch(state, [encode_voters(voters)], EntryKind.VOTERS)
     for node_id in state.other_voters:
         if node_id not in role.replicas:
             role.replicas[node_id] = new_replica(state, node_id, now_ms=now_ms)

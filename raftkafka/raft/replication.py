@@ -53,29 +53,19 @@ def new_replica(state: RaftState, node_id: NodeId, *, directory_id: bytes | None
     )
 
 
-def append_single(state: RaftState, kind: EntryKind, data: bytes = b"") -> int:
-    """Appends a batch of one entry and returns its offset."""
-    offset = state.log.end_offset
-    _append(state, [Entry(offset, state.epoch, kind, data, True)])
-    return offset
-
-
-def append_batch(state: RaftState, records: Sequence[bytes]) -> int:
+def append_batch(state: RaftState, records: Sequence[bytes], kind: EntryKind = EntryKind.DATA) -> int:
     """Appends one atomic batch to the leader's log and returns the offset of its last entry."""
     assert isinstance(state.role, Leader)
     assert records, "a batch has at least one record"
     base_offset = state.log.end_offset
     last = len(records) - 1
-    _append(state, [Entry(base_offset + i, state.epoch, EntryKind.DATA, data, i == last) for i, data in enumerate(records)])
-    return base_offset + last
-
-
-def _append(state: RaftState, entries: list[Entry]) -> None:
+    entries = tuple(Entry(base_offset + i, state.epoch, kind, data, i == last) for i, data in enumerate(records))
     state.log.append(entries)
     state.apply_voter_entries(entries)
-    state.emit(WriteEntries(entries[0].offset, tuple(entries)))
+    state.emit(WriteEntries(base_offset, entries))
     if state.config.unsafe_skips(Rule.LEADER_COUNTS_ITSELF):
         state.persisted_end_offset = state.log.end_offset
+    return base_offset + last
 
 
 # -- sending requests

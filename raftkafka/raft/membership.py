@@ -66,38 +66,36 @@ class VoterChangeRejected(Exception):
         self.reason = reason
 
 
-def add_voter(state: RaftState, node_id: NodeId, voter: Voter, now_ms: int) -> int:
+def add_voter(state: RaftState, role: Leader, node_id: NodeId, voter: Voter, now_ms: int) -> int:
     """Appends an entry that promotes an observer to a voter, and returns its offset. Raises `VoterChangeRejected`."""
     if node_id in state.history.current:
         raise VoterChangeRejected(VoterChangeError.DUPLICATE_VOTER)
-    _require_no_pending_change(state)
-    role = state.role
-    assert isinstance(role, Leader)
+    _require_no_pending_change(state, role)
     replica = role.replicas.get(node_id)
     if replica is None or not voter.matches_directory(replica.directory_id):
         raise VoterChangeRejected(VoterChangeError.NOT_CAUGHT_UP)
     if now_ms - replica.last_caught_up_ms > state.config.election_timeout_min_ms or replica.last_caught_up_ms < 0:
         raise VoterChangeRejected(VoterChangeError.NOT_CAUGHT_UP)
-    return _change(state, {**state.history.current, node_id: attrs.evolve(voter, directory_id=replica.directory_id)}, now_ms)
+    return _change(state, role, {**state.history.current, node_id: attrs.evolve(voter, directory_id=replica.directory_id)}, now_ms)
 
 
-def remove_voter(state: RaftState, node_id: NodeId, directory_id: bytes | None, now_ms: int) -> int:
+def remove_voter(state: RaftState, role: Leader, node_id: NodeId, directory_id: bytes | None, now_ms: int) -> int:
     """Appends an entry that demotes a voter to an observer, and returns its offset. Raises `VoterChangeRejected`.
 
     A `directory_id` of None matches any directory.
     """
     voters = state.history.current
-    if node_id not in voters or (None not in (directory_id, known := voters[node_id].directory_id) and directory_id != known):
+    if node_id not in voters or not voters[node_id].matches_directory(directory_id):
         raise VoterChangeRejected(VoterChangeError.VOTER_NOT_FOUND)
     if len(voters) == 1:
         raise VoterChangeRejected(VoterChangeError.LAST_VOTER)
-    _require_no_pending_change(state)
+    _require_no_pending_change(state, role)
     remaining = {each: voter for each, voter in voters.items() if each != node_id}
-    _require_majority(state, remaining, now_ms)
-    return _change(state, remaining, now_ms)
+    _require_majority(state, role, remaining, now_ms)
+    return _change(state, role, remaining, now_ms)
 
 
-def update_voter(state: RaftState, node_id: NodeId, voter: Voter, now_ms: int) -> int:
+def update_voter(state: RaftState, role: Leader, node_id: NodeId, voter: Voter, now_ms: int) -> int:
     """Appends an entry that updates a voter's endpoints, and returns its offset. Raises `VoterChangeRejected`. (KIP-853, UpdateRaftVoter)
 
     The entry also records the voter's directory id if the voter set did not have one.
@@ -106,31 +104,25 @@ def update_voter(state: RaftState, node_id: NodeId, voter: Voter, now_ms: int) -
         raise VoterChangeRejected(VoterChangeError.VOTER_NOT_FOUND)
     if state.voters[node_id] == voter:
         return state.history.last_change  # This is a retry. The first response may have been lost.
-    _require_no_pending_change(state)
-    role = state.role
-    assert isinstance(role, Leader)
+    _require_no_pending_change(state, role)
     directory_id = state.directory_id if node_id == state.node_id else role.replicas[node_id].directory_id
     if voter.directory_id != directory_id:
         raise VoterChangeRejected(VoterChangeError.NOT_CAUGHT_UP)
-    return _change(state, {**state.voters, node_id: voter}, now_ms)
+    return _change(state, role, {**state.voters, node_id: voter}, now_ms)
 
 
-def _require_no_pending_change(state: RaftState) -> None:
-    role = state.role
-    assert isinstance(role, Leader)
+def _require_no_pending_change(state: RaftState, role: Leader) -> None:
     if state.history.last_change >= state.high_watermark:
         raise VoterChangeRejected(VoterChangeError.CHANGE_IN_PROGRESS)
     if state.high_watermark <= role.start_offset:
         raise VoterChangeRejected(VoterChangeError.EPOCH_NOT_COMMITTED)
 
 
-def _require_majority(state: RaftState, voters: VoterSet, now_ms: int) -> None:
+def _require_majority(state: RaftState, role: Leader, voters: VoterSet, now_ms: int) -> None:
     """Rejects the change unless a majority of the new voters is responding.
 
     The new set takes effect immediately. Without a live majority the log could commit nothing, not even an entry that undoes the change.
     """
-    role = state.role
-    assert isinstance(role, Leader)
     since_ms = now_ms - state.config.election_timeout_min_ms
     responding = sum(
         1 for each, replica in role.replicas.items() if each in voters and replica.is_voter and replica.last_fetch_ms >= since_ms
@@ -139,9 +131,7 @@ def _require_majority(state: RaftState, voters: VoterSet, now_ms: int) -> None:
         raise VoterChangeRejected(VoterChangeError.NO_MAJORITY_LEFT)
 
 
-def _change(state: RaftState, voters: VoterSet, now_ms: int) -> int:
-    role = state.role
-    assert isinstance(role, Leader)
+def _change(state: RaftState, role: Leader, voters: VoterSet, now_ms: int) -> int:
     offset = append_batch(state, [encode_voters(voters)], EntryKind.VOTERS)
     for node_id in state.other_voters:
         if node_id not in role.replicas:

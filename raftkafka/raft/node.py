@@ -199,25 +199,26 @@ class RaftNode:
 
     def add_voter(self, node_id: NodeId, voter: Voter, now_ms: int) -> int:
         """Starts promoting an observer to a voter and returns the offset of the change. Raises `NotLeader` or `VoterChangeRejected`."""
-        self._require_leadership()
-        return membership.add_voter(self.state, node_id, voter, now_ms)
+        role = self._require_leadership()
+        return membership.add_voter(self.state, role, node_id, voter, now_ms)
 
     def remove_voter(self, node_id: NodeId, directory_id: bytes | None, now_ms: int) -> int:
         """Starts demoting a voter to an observer and returns the offset of the change. Raises `NotLeader` or `VoterChangeRejected`."""
-        self._require_leadership()
-        return membership.remove_voter(self.state, node_id, directory_id, now_ms)
+        role = self._require_leadership()
+        return membership.remove_voter(self.state, role, node_id, directory_id, now_ms)
 
     def update_voter(self, node_id: NodeId, voter: Voter, now_ms: int) -> int:
         """Starts updating a voter's endpoints and returns the offset of the change. Raises `NotLeader` or `VoterChangeRejected`."""
-        self._require_leadership()
-        return membership.update_voter(self.state, node_id, voter, now_ms)
+        role = self._require_leadership()
+        return membership.update_voter(self.state, role, node_id, voter, now_ms)
 
-    def _require_leadership(self) -> None:
+    def _require_leadership(self) -> Leader:
         role = self.state.role
         if not isinstance(role, Leader):
             raise NotLeader(self.state.leader_id, self.state.epoch)
         if role.transfer is not None:
             raise NotLeader(None, self.state.epoch)
+        return role
 
     def send_pending(self) -> None:
         """Emits the entries and heartbeats that the leader needs to send as a result of the inputs since the last call."""

@@ -59,8 +59,6 @@ class VoterChangeError(enum.Enum):
 class VoterChangeRejected(Exception):
     """The leader rejected a voter change. The change definitely did not happen."""
 
-    definite = True
-
     def __init__(self, reason: VoterChangeError) -> None:
         super().__init__(reason.value)
         self.reason = reason

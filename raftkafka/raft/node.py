@@ -42,8 +42,6 @@ class NotLeader(Exception):
     `leader_id` is the current leader, if it is known.
     """
 
-    definite = True
-
     def __init__(self, leader_id: NodeId | None, epoch: int) -> None:
         super().__init__(f"not the leader; the leader of epoch {epoch} is {'unknown' if leader_id is None else f'node {leader_id}'}")
         self.leader_id = leader_id

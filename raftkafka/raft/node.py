@@ -72,16 +72,14 @@ class RaftNode:
         """
         state = self.state
         if initial_voters is not None:
-            state.history = VoterHistory(initial_voters, is_dynamic=True)
-            state.voters_changed()
+            state.reset_voters(initial_voters)
         start_offset, start_epoch = (snapshot.end_offset, snapshot.epoch) if snapshot is not None else (0, 0)
         state.log = RaftLog(start_offset=start_offset, start_epoch=start_epoch, entries=entries)
         state.epoch = epoch
         state.voted_for = voted_for
         state.snapshot = snapshot
         if snapshot is not None and snapshot.voters:
-            state.history.reset(decode_voters(snapshot.voters))
-            state.voters_changed()
+            state.reset_voters(decode_voters(snapshot.voters))
         state.apply_voter_entries(entries)
         state.high_watermark = state.persisted_end_offset = start_offset
         state.observe("started", epoch=epoch, start_offset=start_offset, end_offset=state.log.end_offset)

@@ -132,8 +132,7 @@ def _install(state: RaftState, snapshot: Snapshot) -> None:
         if log.end_offset > state.high_watermark:
             state.truncate(state.high_watermark)
         if snapshot.voters:
-            state.history.reset(decode_voters(snapshot.voters))
-            state.voters_changed()
+            state.reset_voters(decode_voters(snapshot.voters))
         log.reset(snapshot.end_offset, snapshot.epoch)
     state.snapshot = snapshot
     state.high_watermark = snapshot.end_offset

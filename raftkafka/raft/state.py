@@ -223,6 +223,11 @@ class RaftState:
                 self.history.append(entry.offset, decode_voters(entry.data))
                 self.voters_changed()
 
+    def reset_voters(self, voters: VoterSet) -> None:
+        """Restarts the history from the voter set of a snapshot, or from the one that the node was formatted with."""
+        self.history = VoterHistory(voters, is_dynamic=True)
+        self.voters_changed()
+
     def voters_changed(self) -> None:
         """Notifies the application of the current voter set."""
         self.hinted_voters = None

@@ -113,9 +113,3 @@ class VoterHistory:
         """Merges the changes below `start_offset`, which a snapshot now covers, into the base set."""
         self._base, self._base_is_dynamic = self.at(start_offset), self.dynamic_at(start_offset) is not None
         self._changes = [(offset, voters) for offset, voters in self._changes if offset >= start_offset]
-
-    def reset(self, base: VoterSet) -> None:
-        """Restarts the history from the voter set of an installed snapshot."""
-        self._base, self._base_is_dynamic = base, True
-        self._changes.clear()
-        self.current = base

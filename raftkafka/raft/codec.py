@@ -6,41 +6,14 @@ mismatch raises `PeerError`.
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, get_args
 
 import attrs
 
 from raftkafka.base.errors import PeerError
-from raftkafka.raft.messages import (
-    AppendRequest,
-    AppendResponse,
-    Entry,
-    EntryKind,
-    LeaderHint,
-    ObserveRequest,
-    RaftMessage,
-    Resigned,
-    SnapshotRequest,
-    SnapshotResponse,
-    TimeoutNow,
-    VoteRequest,
-    VoteResponse,
-)
+from raftkafka.raft.messages import Entry, EntryKind, RaftMessage
 
-_TYPES: tuple[type[RaftMessage], ...] = (
-    VoteRequest,
-    VoteResponse,
-    AppendRequest,
-    AppendResponse,
-    ObserveRequest,
-    SnapshotRequest,
-    SnapshotResponse,
-    TimeoutNow,
-    Resigned,
-    LeaderHint,
-)
-"""The index in this tuple is the message's type number on the wire. Add new messages at the end."""
-
+_TYPES: tuple[type[RaftMessage], ...] = get_args(RaftMessage)
 _NUMBERS = {cls: number for number, cls in enumerate(_TYPES)}
 _BY_NUMBER: dict[Any, type[RaftMessage]] = dict(enumerate(_TYPES))
 _FIELDS = {cls: tuple((field.name, str(field.type)) for field in attrs.fields(cls)) for cls in _TYPES}

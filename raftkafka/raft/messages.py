@@ -201,3 +201,4 @@ RaftMessage = (
     | Resigned
     | LeaderHint
 )
+"""The index in this union is the message's type number on the wire. Add new messages at the end."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, get_args
 
 import attrs
 import msgpack
@@ -62,6 +62,21 @@ MESSAGES: st.SearchStrategy[RaftMessage] = st.one_of(
     ),
     st.builds(TimeoutNow, epoch=OFFSETS),
 )
+
+
+def test_type_numbers_on_the_wire_do_not_change() -> None:
+    assert [cls.__name__ for cls in get_args(RaftMessage)[:10]] == [
+        "VoteRequest",
+        "VoteResponse",
+        "AppendRequest",
+        "AppendResponse",
+        "ObserveRequest",
+        "SnapshotRequest",
+        "SnapshotResponse",
+        "TimeoutNow",
+        "Resigned",
+        "LeaderHint",
+    ]
 
 
 @given(MESSAGES)

@@ -13,7 +13,7 @@ from types import MappingProxyType
 
 import attrs
 
-from raftkafka.metadata.records import ClientQuotaRecord, QuotaEntity
+from raftkafka.metadata.records import QuotaEntity
 
 USER = "user"
 CLIENT_ID = "client-id"
@@ -45,34 +45,3 @@ class ClientQuotasImage:
     def get(self, entity: QuotaEntity) -> Mapping[str, float]:
         """Returns the entity's quotas, which may be empty."""
         return self.by_entity.get(entity, _NONE)
-
-
-class ClientQuotasReplay:
-    """Replays quota records onto copies of the affected entities."""
-
-    __slots__ = ("_base", "_touched")
-
-    def __init__(self, base: ClientQuotasImage) -> None:
-        self._base = base
-        self._touched: dict[QuotaEntity, dict[str, float]] = {}
-
-    def set(self, record: ClientQuotaRecord) -> None:
-        quotas = self._touched.get(record.entity)
-        if quotas is None:
-            quotas = self._touched[record.entity] = dict(self._base.get(record.entity))
-        if record.value is None:
-            quotas.pop(record.key, None)
-        else:
-            quotas[record.key] = record.value
-
-    def finish(self) -> ClientQuotasImage:
-        """Returns the new image, or the base image if there were no records."""
-        if not self._touched:
-            return self._base
-        by_entity = dict(self._base.by_entity)
-        for entity, quotas in self._touched.items():
-            if quotas:
-                by_entity[entity] = quotas
-            else:
-                by_entity.pop(entity, None)
-        return ClientQuotasImage(by_entity=by_entity)

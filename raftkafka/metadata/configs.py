@@ -10,10 +10,12 @@ from __future__ import annotations
 import enum
 from collections.abc import Mapping
 from types import MappingProxyType
+from typing import Generic, TypeVar
 
 import attrs
 
-from raftkafka.metadata.records import ConfigRecord
+Resource = TypeVar("Resource")
+Value = TypeVar("Value")
 
 _NONE: Mapping[str, str] = MappingProxyType({})
 
@@ -47,45 +49,35 @@ class ConfigsImage:
         return self.by_resource.get((int(resource_type), name), _NONE)
 
 
-class ConfigsReplay:
-    """Replays config records onto copies of the affected resources."""
+class NamedValuesReplay(Generic[Resource, Value]):
+    """Replays config records or quota records onto copies of the affected resources. Resources without values are omitted."""
 
-    __slots__ = ("_base", "_touched")
+    __slots__ = ("_base", "touched")
 
-    def __init__(self, base: ConfigsImage) -> None:
+    def __init__(self, base: Mapping[Resource, Mapping[str, Value]]) -> None:
         self._base = base
-        self._touched: dict[ConfigResource, dict[str, str]] = {}
+        self.touched: dict[Resource, dict[str, Value]] = {}
 
-    @property
-    def changed(self) -> dict[ConfigResource, None]:
-        return dict.fromkeys(self._touched)
-
-    def set(self, record: ConfigRecord) -> None:
-        configs = self._touch((record.resource_type, record.resource_name))
-        if record.value is None:
-            configs.pop(record.name, None)
+    def set(self, resource: Resource, name: str, value: Value | None) -> None:
+        """Sets one value of a resource, or removes it if `value` is None."""
+        if resource not in self.touched:
+            self.touched[resource] = dict(self._base.get(resource, {}))
+        if value is None:
+            self.touched[resource].pop(name, None)
         else:
-            configs[record.name] = record.value
+            self.touched[resource][name] = value
 
-    def remove_resource(self, resource_type: int, name: str) -> None:
-        """Removes all configs of a deleted resource."""
-        resource = (int(resource_type), name)
-        if resource in self._touched or resource in self._base.by_resource:
-            self._touch(resource).clear()
+    def remove_resource(self, resource: Resource) -> None:
+        """Removes all values of a deleted resource."""
+        if resource in self.touched or resource in self._base:
+            self.touched[resource] = {}
 
-    def _touch(self, resource: ConfigResource) -> dict[str, str]:
-        configs = self._touched.get(resource)
-        if configs is None:
-            configs = self._touched[resource] = dict(self._base.by_resource.get(resource, _NONE))
-        return configs
-
-    def finish(self) -> ConfigsImage:
-        if not self._touched:
-            return self._base
-        by_resource = dict(self._base.by_resource)
-        for resource, configs in self._touched.items():
-            if configs:
-                by_resource[resource] = configs
+    def finish(self) -> Mapping[Resource, Mapping[str, Value]]:
+        """Returns the new values of all resources."""
+        by_resource = dict(self._base)
+        for resource, values in self.touched.items():
+            if values:
+                by_resource[resource] = values
             else:
                 by_resource.pop(resource, None)
-        return ConfigsImage(by_resource=by_resource)
+        return by_resource

@@ -28,8 +28,8 @@ from raftkafka.base.formats import require_known_format
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
 from raftkafka.metadata.acls import AclsImage, AclsReplay
 from raftkafka.metadata.brokers import BrokerRegistration, BrokersReplay, Endpoint
-from raftkafka.metadata.client_quotas import ClientQuotasImage, ClientQuotasReplay
-from raftkafka.metadata.configs import ConfigResource, ConfigsImage, ConfigsReplay, ResourceType
+from raftkafka.metadata.client_quotas import ClientQuotasImage
+from raftkafka.metadata.configs import ConfigResource, ConfigsImage, NamedValuesReplay, ResourceType
 from raftkafka.metadata.damage_marks import DAMAGE_RESOURCE_TYPE
 from raftkafka.metadata.records import (
     AclRecord,
@@ -137,10 +137,10 @@ class ImageReplay:
         self._base = base
         self._brokers = BrokersReplay(base.brokers)
         self._topics = TopicsReplay(base.topics)
-        self._configs = ConfigsReplay(base.configs)
+        self._configs = NamedValuesReplay(base.configs.by_resource)
         self._features: dict[str, int] | None = None
         self._next_producer_id = base.next_producer_id
-        self._quotas = ClientQuotasReplay(base.quotas)
+        self._quotas = NamedValuesReplay(base.quotas.by_entity)
         self._acls = AclsReplay(base.acls)
         self._scram = ScramReplay(base.scram)
 
@@ -154,7 +154,8 @@ class ImageReplay:
             case TopicRecord():
                 self._topics.add_topic(record)
             case RemoveTopicRecord():
-                self._configs.remove_resource(ResourceType.TOPIC, self._topics.remove_topic(record))
+                name = self._topics.remove_topic(record)
+                self._configs.remove_resource((int(ResourceType.TOPIC), name))
             case RegisterBrokerRecord():
                 self._brokers.register(record, offset)
             case UnregisterBrokerRecord():
@@ -166,13 +167,13 @@ class ImageReplay:
             case ConfigRecord() if record.resource_type == DAMAGE_RESOURCE_TYPE:
                 self._topics.set_mark(record)
             case ConfigRecord():
-                self._configs.set(record)
+                self._configs.set((record.resource_type, record.resource_name), record.name, record.value)
             case FeatureLevelRecord():
                 self._set_feature(record)
             case ProducerIdsRecord():
                 self._next_producer_id = record.next_producer_id
             case ClientQuotaRecord():
-                self._quotas.set(record)
+                self._quotas.set(record.entity, record.key, record.value)
             case AclRecord():
                 self._acls.set(record)
             case ScramRecord():
@@ -199,10 +200,10 @@ class ImageReplay:
             epoch=epoch,
             brokers=self._brokers.finish(),
             topics=self._topics.finish(),
-            configs=self._configs.finish(),
+            configs=ConfigsImage(by_resource=self._configs.finish()) if self._configs.touched else base.configs,
             features=base.features if self._features is None else self._features,
             next_producer_id=self._next_producer_id,
-            quotas=self._quotas.finish(),
+            quotas=ClientQuotasImage(by_entity=self._quotas.finish()) if self._quotas.touched else base.quotas,
             acls=self._acls.finish(),
             scram=self._scram.finish(),
         )
@@ -210,7 +211,7 @@ class ImageReplay:
             changed_partitions=self._topics.changed_partitions,
             removed_topics={topic_id: base.topics.by_id[topic_id] for topic_id in self._topics.removed},
             changed_brokers=self._brokers.changed,
-            changed_configs=self._configs.changed,
+            changed_configs=dict.fromkeys(self._configs.touched),
             quotas_changed=image.quotas is not base.quotas,
         )
         return image, delta

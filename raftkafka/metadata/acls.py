@@ -191,19 +191,7 @@ class AclsImage:
 
     rules: AclSet = attrs.field(factory=AclSet, converter=_acl_set)
 
-
-class AclsReplay:
-    """Replays ACL records on top of an image, which stays unchanged."""
-
-    __slots__ = ("_base", "_rules")
-
-    def __init__(self, base: AclsImage) -> None:
-        self._base = base
-        self._rules = base.rules
-
-    def set(self, record: AclRecord) -> None:
-        self._rules = self._rules.added(record.acl) if record.present else self._rules.removed(record.acl)
-
-    def finish(self) -> AclsImage:
-        """Returns the new image, or the base image if nothing changed."""
-        return self._base if self._rules is self._base.rules else AclsImage(rules=self._rules)
+    def changed_by(self, record: AclRecord) -> AclsImage:
+        """Returns the new image, or this image if the record changes nothing."""
+        rules = self.rules.added(record.acl) if record.present else self.rules.removed(record.acl)
+        return self if rules is self.rules else AclsImage(rules=rules)

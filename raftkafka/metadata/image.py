@@ -26,7 +26,7 @@ from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import DecodeError
 from raftkafka.base.formats import require_known_format
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
-from raftkafka.metadata.acls import AclsImage, AclsReplay
+from raftkafka.metadata.acls import AclsImage
 from raftkafka.metadata.brokers import BrokerRegistration, BrokersReplay, Endpoint
 from raftkafka.metadata.client_quotas import ClientQuotasImage
 from raftkafka.metadata.configs import ConfigResource, ConfigsImage, NamedValuesReplay, ResourceType
@@ -141,7 +141,7 @@ class ImageReplay:
         self._features: dict[str, int] | None = None
         self._next_producer_id = base.next_producer_id
         self._quotas = NamedValuesReplay(base.quotas.by_entity)
-        self._acls = AclsReplay(base.acls)
+        self._acls = base.acls
         self._scram = ScramReplay(base.scram)
 
     def record(self, record: Record, offset: int) -> None:
@@ -175,7 +175,7 @@ class ImageReplay:
             case ClientQuotaRecord():
                 self._quotas.set(record.entity, record.key, record.value)
             case AclRecord():
-                self._acls.set(record)
+                self._acls = self._acls.changed_by(record)
             case ScramRecord():
                 self._scram.set(record)
             case NoOpRecord():
@@ -204,7 +204,7 @@ class ImageReplay:
             features=base.features if self._features is None else self._features,
             next_producer_id=self._next_producer_id,
             quotas=ClientQuotasImage(by_entity=self._quotas.finish()) if self._quotas.touched else base.quotas,
-            acls=self._acls.finish(),
+            acls=self._acls,
             scram=self._scram.finish(),
         )
         delta = MetadataDelta(

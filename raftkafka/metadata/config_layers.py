@@ -160,7 +160,7 @@ def describe_group(
             synonyms = (ConfigSynonym(name, definition.default, ConfigSource.DEFAULT_CONFIG),)
         if name in overrides:
             synonyms = (ConfigSynonym(name, overrides[name], ConfigSource.GROUP_CONFIG), *synonyms)
-        described.append(_describe_from_synonyms(definition, synonyms))
+        described.append(_describe(definition, synonyms, value=synonyms[0].value if synonyms else definition.default))
     return tuple(described)
 
 
@@ -171,18 +171,18 @@ def describe_client_metrics(overrides: Mapping[str, str], *, names: Collection[s
         if names and name not in names:
             continue
         own = (ConfigSynonym(name, overrides[name], ConfigSource.CLIENT_METRICS_CONFIG),) if name in overrides else ()
-        described.append(_describe_from_synonyms(definition, own))
+        described.append(_describe(definition, own, value=overrides.get(name, definition.default)))
     return tuple(described)
 
 
-def _describe_from_synonyms(definition: ConfigDef, synonyms: tuple[ConfigSynonym, ...]) -> DescribedConfig:
-    """Describes a config whose value is its first synonym, or its default if it has no synonyms."""
+def _describe(definition: ConfigDef, synonyms: tuple[ConfigSynonym, ...], *, value: str | None, read_only: bool = False) -> DescribedConfig:
+    """Describes a config whose source is its first synonym, or its default if it has no synonyms."""
     return DescribedConfig(
         name=definition.name,
-        value=synonyms[0].value if synonyms else definition.default,
+        value=value,
         type=definition.type,
         source=synonyms[0].source if synonyms else ConfigSource.DEFAULT_CONFIG,
-        read_only=False,
+        read_only=read_only,
         sensitive=definition.sensitive,
         synonyms=synonyms,
     )
@@ -214,28 +214,13 @@ def _describe_topic_key(definition: ConfigDef, overrides: Mapping[str, str], lay
     if definition.name in overrides:
         own = ConfigSynonym(definition.name, overrides[definition.name], ConfigSource.DYNAMIC_TOPIC_CONFIG)
         synonyms = (own, *synonyms)
-    return DescribedConfig(
-        name=definition.name,
-        value=effective_topic_value(definition.name, overrides, layers),
-        type=definition.type,
-        source=synonyms[0].source if synonyms else ConfigSource.DEFAULT_CONFIG,
-        read_only=False,
-        sensitive=definition.sensitive,
-        synonyms=synonyms,
-    )
+    return _describe(definition, synonyms, value=effective_topic_value(definition.name, overrides, layers))
 
 
 def _describe_broker_key(definition: ConfigDef, layers: BrokerLayers) -> DescribedConfig:
     synonyms = _broker_synonyms(definition.name, layers)
-    return DescribedConfig(
-        name=definition.name,
-        value=None if definition.sensitive else effective_broker_value(definition.name, layers),
-        type=definition.type,
-        source=synonyms[0].source if synonyms else ConfigSource.DEFAULT_CONFIG,
-        read_only=definition.mode is DynamicMode.READ_ONLY,
-        sensitive=definition.sensitive,
-        synonyms=synonyms,
-    )
+    value = None if definition.sensitive else effective_broker_value(definition.name, layers)
+    return _describe(definition, synonyms, value=value, read_only=definition.mode is DynamicMode.READ_ONLY)
 
 
 def _broker_synonyms(name: str, layers: BrokerLayers) -> tuple[ConfigSynonym, ...]:

@@ -220,10 +220,7 @@ def _check_for_topics(name: str, text: str) -> None:
     """Checks that the value is also valid for the topic configs that inherit it, which may have stricter limits."""
     for definition in TOPIC_DEFS.values():
         if name in definition.inherits:
-            try:
-                parse_value(definition, value_for_topics(definition, name, text))
-            except InvalidValue as error:
-                raise _broker_error(str(error)) from None
+            _parsed(definition, value_for_topics(definition, name, text), ErrorCode.INVALID_REQUEST)
 
 
 def parse_connection_overrides(text: str) -> dict[str, int]:

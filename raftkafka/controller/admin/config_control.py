@@ -174,12 +174,8 @@ def _records_of(
     after = changed_configs(resource_type, current, changes)
     for change in changes:
         _validate_min_isr(resource_type, resource_name, change.name, after.get(change.name))
-    check_configs(resource_type, resource_name, after)
     layers = BrokerLayers(cluster=image.configs.get(ResourceType.BROKER, CLUSTER_DEFAULT), static=settings.static)
-    if resource_type == ResourceType.TOPIC:
-        check_compaction_lags(after, layers)
-    elif resource_type == ResourceType.GROUP:
-        check_group_bounds(after, lambda key: effective_broker_value(key, layers) or "")
+    _check_configs(resource_type, resource_name, after, layers)
     return [
         ConfigRecord(resource_type=resource_type, resource_name=resource_name, name=name, value=after.get(name))
         for name in dict.fromkeys(change.name for change in changes)
@@ -213,7 +209,7 @@ def _reject_unknown_security_config(resource_type: int, name: str) -> None:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"{name}: {problem}")
 
 
-def check_configs(resource_type: int, resource_name: str, configs: Mapping[str, str]) -> None:
+def _check_configs(resource_type: int, resource_name: str, configs: Mapping[str, str], layers: BrokerLayers) -> None:
     """Validates the configs for this resource type, and raises `ApiError` if one is invalid."""
     for value in configs.values():
         if len(value.encode()) > MAX_VALUE_BYTES:
@@ -222,12 +218,14 @@ def check_configs(resource_type: int, resource_name: str, configs: Mapping[str, 
     match resource_type:
         case ResourceType.TOPIC:
             check_topic_configs(configs)
+            check_compaction_lags(configs, layers)
         case ResourceType.BROKER:
             check_broker_configs(configs, per_broker=resource_name != CLUSTER_DEFAULT)
         case ResourceType.CLIENT_METRICS:
             check_client_metrics_configs(configs)
         case _:
             check_group_configs(configs)
+            check_group_bounds(configs, lambda key: effective_broker_value(key, layers) or "")
 
 
 def _new_value(resource_type: int, change: ConfigChange, current: Mapping[str, str]) -> str | None:

@@ -14,7 +14,7 @@ Clients notice every move, so the balancer avoids reacting to noise:
 - Nothing moves for load while a returning broker is waiting for its preferred leader elections.
 
 Invariants
-- Nothing moves for load until every live broker has reported (`Loads.has_enough_reports`). This applies after a controller failover and
+- Nothing moves for load until every live broker has reported (`LoadReports.has_enough_reports`). This applies after a controller failover and
   after a broker restart. Until then, the periodic checks elect preferred leaders regardless of load.
 - The balancer's state is lost in a controller failover. That only affects how soon a partition moves again.
 - A round without moves logs nothing, except that it logs each new reason for being stuck once.
@@ -38,7 +38,8 @@ from raftkafka.controller.balancing.auto_reassignment import current_auto_move, 
 from raftkafka.controller.balancing.backoff import Backoff
 from raftkafka.controller.balancing.leader_moves import WantedLeader, decide_leader_moves
 from raftkafka.controller.balancing.load_balance import MORE, BalanceLimits, broker_loads, hottest, overloaded_brokers, why_balanced
-from raftkafka.controller.balancing.load_view import Loads, LoadView
+from raftkafka.controller.balancing.load_reports import LoadReports
+from raftkafka.controller.balancing.load_view import LoadView
 from raftkafka.controller.balancing.preferred_leaders import DisplacedLeader, PreferredLeaderElections, displaced_leaders
 from raftkafka.controller.balancing.round import (
     BalanceRound,
@@ -99,7 +100,7 @@ class _Moved:
 class Balancer:
     """Decides when to balance. The active controller calls `decide` at `next_deadline_ms`."""
 
-    def __init__(self, settings: BrokerSettings, loads: Loads) -> None:
+    def __init__(self, settings: BrokerSettings, loads: LoadReports) -> None:
         self._settings = settings
         self._loads = loads
         self.strategy = BalanceStrategy(settings.leader_rebalance_strategy)

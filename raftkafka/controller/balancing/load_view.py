@@ -8,12 +8,12 @@ directories are all cordoned is being drained, so it is not a candidate for new 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
-from typing import Protocol
+from collections.abc import Collection
 
-from raftkafka.base.ids import INTERNAL_TOPICS, NO_NODE, NodeId, PartitionKey
+from raftkafka.base.ids import INTERNAL_TOPICS, NO_NODE, PartitionKey
 from raftkafka.base.rules import NO_RULES, Rules
 from raftkafka.controller.balancing.load_balance import LoadedPartition, PartitionLoad, broker_loads, hottest, mean_load
+from raftkafka.controller.balancing.load_reports import LoadReports
 from raftkafka.controller.balancing.preferred_leaders import candidates
 from raftkafka.controller.leader_changes import active_brokers, may_lead
 from raftkafka.controller.topics.reassignment import is_reassigning
@@ -21,26 +21,12 @@ from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.topics import PartitionRegistration
 
 
-class Loads(Protocol):
-    """The interface to the reported loads (`load_reports`)."""
-
-    def has_enough_reports(self, brokers: Collection[NodeId]) -> bool: ...
-
-    def load_of(self, key: PartitionKey) -> PartitionLoad: ...
-
-    def size_of(self, key: PartitionKey) -> int: ...
-
-    def loaded(self) -> Iterator[tuple[PartitionKey, PartitionLoad]]: ...
-
-    def rest_of(self, node_id: NodeId) -> PartitionLoad: ...
-
-    def remaining_fraction(self, node_id: NodeId) -> float: ...
-
-
 class LoadView:
     """The input for one balancing round. `in_cooldown` holds the partitions that moved recently."""
 
-    def __init__(self, image: MetadataImage, loads: Loads, in_cooldown: Collection[PartitionKey], disabled_rules: Rules = NO_RULES) -> None:
+    def __init__(
+        self, image: MetadataImage, loads: LoadReports, in_cooldown: Collection[PartitionKey], disabled_rules: Rules = NO_RULES
+    ) -> None:
         self.image = image
         self.in_cooldown = in_cooldown
         self._loads = loads

@@ -36,7 +36,7 @@ from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.balancing.auto_reassignment import current_auto_move, decide_begin, decide_end
 from raftkafka.controller.balancing.backoff import Backoff
-from raftkafka.controller.balancing.leader_moves import WantedLeader, decide_leader_moves
+from raftkafka.controller.balancing.leader_moves import decide_leader_moves
 from raftkafka.controller.balancing.load_balance import MORE, BalanceLimits, broker_loads, hottest, overloaded_brokers, why_balanced
 from raftkafka.controller.balancing.load_reports import LoadReports
 from raftkafka.controller.balancing.load_view import LoadView
@@ -276,8 +276,7 @@ class Balancer:
             decision = decide_begin(view.image, plan.replica_move, self._settings, bytes_in=bytes_in, why=why, now_ms=now_ms)
             self._next_auto_move_ms = now_ms + AUTO_MOVE_CHECK_MS
         else:
-            wanted = [WantedLeader(key=move.key, target=move.target, why=move.why) for move in plan.moves]
-            decision = decide_leader_moves(view.image, wanted, self._settings)
+            decision = decide_leader_moves(view.image, plan.moves, self._settings)
         for move in plan.moves:
             if move.key in plan.shifting:
                 cooldowns = 2 if move.key in self._moved else 1

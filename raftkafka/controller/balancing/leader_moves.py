@@ -9,12 +9,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-import attrs
-
-from raftkafka.base.ids import NodeId, PartitionKey
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import Rule
 from raftkafka.config.broker import BrokerSettings
+from raftkafka.controller.balancing.round import PlannedMove
 from raftkafka.controller.decision import Decision
 from raftkafka.controller.election import Election, PartitionTarget
 from raftkafka.controller.leader_changes import PartitionChanger
@@ -22,22 +20,13 @@ from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import PartitionChangeRecord
 
 
-@attrs.frozen(kw_only=True)
-class WantedLeader:
-    """A partition, the broker that should lead it, and the reason."""
-
-    key: PartitionKey
-    target: NodeId
-    why: str
-
-
-def decide_leader_moves(image: MetadataImage, wanted: Sequence[WantedLeader], settings: BrokerSettings) -> Decision:
+def decide_leader_moves(image: MetadataImage, moves: Sequence[PlannedMove], settings: BrokerSettings) -> Decision:
     """Returns a decision with the moves that are possible, and an event with the reason for each."""
     changer = PartitionChanger(image, settings)
     unsafe_ignore_isr = settings.unsafe_skips(Rule.MOVE_INSIDE_ISR)
     changes: list[PartitionChangeRecord] = []
     events: list[ObservedEvent] = []
-    for each in wanted:
+    for each in moves:
         topic = image.topics.by_id[each.key.topic_id]
         partition = topic.partitions[each.key.partition]
         isr = (each.target, *partition.isr) if unsafe_ignore_isr and each.target not in partition.isr else None

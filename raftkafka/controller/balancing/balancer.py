@@ -110,6 +110,13 @@ class Balancer:
         # Coordinators return to their preferred replicas with Apache Kafka's default interval, unless the interval is set.
         interval = BROKER_DEFS["leader.imbalance.check.interval.seconds"]
         self._coordinator_check_interval_ms = int(settings.static.get(interval.name) or interval.kafka_default or "") * 1_000
+        self._next_check_ms = NEVER_MS
+        self._next_coordinator_check_ms = NEVER_MS
+        self._next_round_ms = NEVER_MS
+        self._next_auto_move_ms = NEVER_MS
+        self._forget_rounds()
+
+    def _forget_rounds(self) -> None:
         self.preferred_elections = PreferredLeaderElections()
         self.recent: deque[RecentMove] = deque(maxlen=MAX_RECENT)
         self._moved: dict[PartitionKey, _Moved] = {}
@@ -122,23 +129,10 @@ class Balancer:
         self._check_due = False
         self._stuck_rounds = 0
         self._logged_reasons: dict[str, None] = {}
-        self._next_check_ms = NEVER_MS
-        self._next_coordinator_check_ms = NEVER_MS
-        self._next_round_ms = NEVER_MS
-        self._next_auto_move_ms = NEVER_MS
 
     def begin(self, image: MetadataImage, now_ms: int) -> None:
         """Resets the balancer when this controller becomes active, and resumes tracking a replica move that the metadata records."""
-        self.preferred_elections.clear()
-        self.recent.clear()
-        self._moved.clear()
-        self._backoff = Backoff(burst_rounds=HOT_ROUNDS)
-        self._is_backing_off = False
-        self._hot_rounds = 0
-        self._was_always_hot = True
-        self._preferred_elections_due = self._check_due = False
-        self._stuck_rounds = 0
-        self._logged_reasons.clear()
+        self._forget_rounds()
         self._next_auto_move_ms = now_ms if current_auto_move(image) is not None else NEVER_MS
         if self._settings.auto_leader_rebalance_enable:
             self._next_check_ms = now_ms + self._check_interval_ms

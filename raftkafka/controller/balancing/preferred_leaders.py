@@ -74,10 +74,6 @@ class PreferredLeaderElections:
         self._missing: dict[NodeId, set[PartitionKey]] = {}
         self._due_ms: dict[NodeId, int] = {}
 
-    def clear(self) -> None:
-        self._missing.clear()
-        self._due_ms.clear()
-
     def isr_changed(self, image: MetadataImage, records: Sequence[Record], now_ms: int) -> None:
         """Schedules an election for each preferred replica that `records` add to an ISR. `image` is the state before the records."""
         for record in records:

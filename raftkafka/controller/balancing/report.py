@@ -7,9 +7,8 @@ for the imbalance to persist, and it runs even if `auto.leader.rebalance.enable`
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable
+from collections import Counter
 
-from raftkafka.base.ids import NodeId
 from raftkafka.base.texts import translations_of
 from raftkafka.controller.balancing.balancer import Balancer
 from raftkafka.controller.balancing.load_balance import LoadedPartition
@@ -65,8 +64,8 @@ def _response(view: LoadView, plan: BalanceRound, balancer: Balancer, now_ms: in
 def _brokers(view: LoadView, plan: BalanceRound) -> list[BalanceClusterBroker]:
     """Returns a row for each registered broker. The load of an inactive broker is unknown, and is reported as 0."""
     image = view.image
-    leaders = _counts(partition.leader for _, partition in image.topics.partitions())
-    replicas = _counts(replica for _, partition in image.topics.partitions() for replica in partition.replicas)
+    leaders = Counter(partition.leader for _, partition in image.topics.partitions())
+    replicas = Counter(replica for _, partition in image.topics.partitions() for replica in partition.replicas)
     traffic = {node_id: [0.0, 0.0, 0.0] for node_id in image.brokers}
     for each in view.partitions:
         if each.leader in traffic:
@@ -77,8 +76,8 @@ def _brokers(view: LoadView, plan: BalanceRound) -> list[BalanceClusterBroker]:
             broker_id=node_id,
             rack=broker.rack,
             state=_state(broker),
-            leaders=leaders.get(node_id, 0),
-            replicas=replicas.get(node_id, 0),
+            leaders=leaders[node_id],
+            replicas=replicas[node_id],
             bytes_in=round(traffic[node_id][0]),
             bytes_out=round(traffic[node_id][1]),
             requests=round(traffic[node_id][2]),
@@ -87,13 +86,6 @@ def _brokers(view: LoadView, plan: BalanceRound) -> list[BalanceClusterBroker]:
         )
         for node_id, broker in image.brokers.items()
     ]
-
-
-def _counts(node_ids: Iterable[NodeId]) -> dict[NodeId, int]:
-    counts: dict[NodeId, int] = {}
-    for node_id in node_ids:
-        counts[node_id] = counts.get(node_id, 0) + 1
-    return counts
 
 
 def _state(broker: BrokerRegistration) -> str:

@@ -37,7 +37,7 @@ from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.balancing.auto_reassignment import current_auto_move, decide_begin, decide_end
 from raftkafka.controller.balancing.backoff import Backoff
 from raftkafka.controller.balancing.leader_moves import decide_leader_moves
-from raftkafka.controller.balancing.load_balance import MORE, BalanceLimits, broker_loads, hottest, overloaded_brokers, why_balanced
+from raftkafka.controller.balancing.load_balance import MORE, BalanceLimits, hottest, overloaded_brokers, why_balanced
 from raftkafka.controller.balancing.load_reports import LoadReports
 from raftkafka.controller.balancing.load_view import LoadView
 from raftkafka.controller.balancing.preferred_leaders import DisplacedLeader, PreferredLeaderElections, displaced_leaders
@@ -226,9 +226,8 @@ class Balancer:
         is_hot = self._is_hot(view) and view.still_exceeds(self._limits.tolerance)
         self._hot_rounds = self._hot_rounds + 1 if is_hot else 0
         self._was_always_hot = self._was_always_hot and is_hot
-        loads = broker_loads(view.brokers, view.partitions, view.rest)
-        self._backoff.record_round(overloaded_brokers(loads, self._limits))
-        self._is_backing_off = is_hot and not self._backoff.allows_moves(hottest(loads))
+        self._backoff.record_round(overloaded_brokers(view.broker_loads, self._limits))
+        self._is_backing_off = is_hot and not self._backoff.allows_moves(hottest(view.broker_loads))
         spreads = self._is_lasting and self.preferred_elections.next_due_ms() == NEVER_MS
         if not spreads and not self._preferred_elections_due:
             if not is_hot:
@@ -238,7 +237,7 @@ class Balancer:
         displaced = self._displaced(view) if self._preferred_elections_due else displaced_with_traffic(view)
         plan = plan_round(view, displaced, self._limits, spreads=spreads)
         if plan.moves and spreads:
-            self._backoff.record_moves(hottest(loads))
+            self._backoff.record_moves(hottest(view.broker_loads))
         if plan.moves or not spreads:
             self._stuck_rounds = 0
             return plan
@@ -261,7 +260,7 @@ class Balancer:
         return any(each.leader == hot and each.key in view.in_cooldown and len(each.candidates) > 1 for each in view.partitions)
 
     def _is_hot(self, view: LoadView) -> bool:
-        return not why_balanced(broker_loads(view.brokers, view.partitions, view.rest), self._limits, self._limits.tolerance)
+        return not why_balanced(view.broker_loads, self._limits, self._limits.tolerance)
 
     def _to_decision(self, view: LoadView, plan: BalanceRound, now_ms: int, *, is_requested: bool) -> Decision:
         if plan.replica_move is not None:

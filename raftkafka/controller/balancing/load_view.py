@@ -37,12 +37,11 @@ class LoadView:
         self._eligible_targets = frozenset(node_id for node_id in self.brokers if image.brokers[node_id].takes_replicas)
         self.partitions: list[LoadedPartition] = []
         for key, load in loads.loaded():
-            topic = image.topics.by_id.get(key.topic_id)
-            partition = None if topic is None else topic.partitions.get(key.partition)
-            if topic is None or partition is None:
-                continue
-            self.partitions.append(self._loaded(key, partition, load, in_cooldown=key in in_cooldown))
+            partition = image.partition(key)
+            if partition is not None:
+                self.partitions.append(self._loaded(key, partition, load, in_cooldown=key in in_cooldown))
         self.rest = {node_id: loads.rest_of(node_id).of_leader(1) for node_id in self.brokers}
+        self.broker_loads = broker_loads(self.brokers, self.partitions, self.rest)
         self.racks = {node_id: image.brokers[node_id].rack for node_id in self.brokers}
         self.has_enough_reports = loads.has_enough_reports(self.brokers)
 
@@ -51,9 +50,8 @@ class LoadView:
 
         The smoothed rates alone would keep showing a burst long after it has ended.
         """
-        loads = broker_loads(self.brokers, self.partitions, self.rest)
-        hot = hottest(loads)
-        return loads[hot] * self._loads.remaining_fraction(hot) > mean_load(loads) * (1 + tolerance)
+        hot = hottest(self.broker_loads)
+        return self.broker_loads[hot] * self._loads.remaining_fraction(hot) > mean_load(self.broker_loads) * (1 + tolerance)
 
     def topic_name(self, key: PartitionKey) -> str:
         """Returns the name of the partition's topic."""

@@ -83,31 +83,28 @@ class BalanceRound:
 
 def plan_preferred_elections(view: LoadView, displaced: Sequence[DisplacedLeader]) -> BalanceRound:
     """Plans preferred leader elections for these partitions regardless of load, up to the limit per decision."""
-    loads = broker_loads(view.brokers, view.partitions, view.rest)
     left_over, displaced = displaced[MAX_PREFERRED_ELECTIONS:], displaced[:MAX_PREFERRED_ELECTIONS]
     moves = tuple(_preferred_move(view, each, "") for each in displaced)
     targets = {each.key: each.preferred for each in displaced}
     after = broker_loads(view.brokers, _led_by(view.partitions, targets), view.rest)
     verdict = phrase("reasons.no-election-needed") if not moves else phrase("reasons.can-return")
-    return BalanceRound(moves=moves, before=loads, after=after, verdict=verdict, has_more_elections=bool(left_over))
+    return BalanceRound(moves=moves, before=view.broker_loads, after=after, verdict=verdict, has_more_elections=bool(left_over))
 
 
 def plan_round(view: LoadView, displaced: Sequence[DisplacedLeader], limits: BalanceLimits, *, spreads: bool = True) -> BalanceRound:
     """Moves leadership back to preferred replicas where the load allows it. Then, if `spreads` is set, moves leaders to even
     out the load.
     """
-    before = broker_loads(view.brokers, view.partitions, view.rest)
-    loads = dict(before)
-    returning = _preferred_within_limits(view, displaced, limits, loads)
+    returning = _preferred_within_limits(view, displaced, limits)
     targets = {each.key: each.preferred for each in displaced if each.key in returning}
     shifting = [each.key for each in view.partitions if each.key in returning]
     left = attrs.evolve(limits, max_moves=max(limits.max_moves - len(shifting), 0) if spreads else 0)
     plan = plan_leaders(view.brokers, _led_by(view.partitions, targets), left, fixed=view.rest, racks=view.racks)
     moves = [_preferred_move(view, each, returning[each.key]) for each in displaced if each.key in returning]
-    moves += [_load_move(view, each, before) for each in plan.moves]
+    moves += [_load_move(view, each) for each in plan.moves]
     return BalanceRound(
         moves=tuple(moves),
-        before=before,
+        before=view.broker_loads,
         after=plan.after,
         verdict=plan.verdict,
         shifting=frozenset((*shifting, *(each.key for each in plan.moves))),
@@ -171,10 +168,8 @@ def displaced_with_traffic(view: LoadView) -> list[DisplacedLeader]:
     return found
 
 
-def _preferred_within_limits(
-    view: LoadView, displaced: Sequence[DisplacedLeader], limits: BalanceLimits, loads: dict[NodeId, float]
-) -> dict[PartitionKey, str]:
-    """Returns the partitions that may return to their preferred leader, each with a note on the resulting load, and updates `loads`.
+def _preferred_within_limits(view: LoadView, displaced: Sequence[DisplacedLeader], limits: BalanceLimits) -> dict[PartitionKey, str]:
+    """Returns the partitions that may return to their preferred leader, each with a note on the resulting load.
 
     Idle partitions may always return.
     """
@@ -183,6 +178,7 @@ def _preferred_within_limits(
     moving = [loaded[each.key] for each in displaced if each.key in loaded and not loaded[each.key].pinned]
     if not moving:
         return returning
+    loads = dict(view.broker_loads)
     mean = mean_load(loads)
     allowed = max(mean * (1 + limits.tolerance / 2), limits.negligible_load / 2)
     room = limits.max_moves
@@ -218,8 +214,8 @@ def _preferred_move(view: LoadView, displaced: DisplacedLeader, load_note: str) 
     )
 
 
-def _load_move(view: LoadView, move: LeaderMove, before: Mapping[NodeId, float]) -> PlannedMove:
-    excess = 100 * move.source_load / mean_load(before) - 100
+def _load_move(view: LoadView, move: LeaderMove) -> PlannedMove:
+    excess = 100 * move.source_load / mean_load(view.broker_loads) - 100
     cause = (
         phrase("reasons.above-the-mean", source=move.source, load=rate(move.source_load), excess=f"{excess:.0f}")
         if excess > 0

@@ -22,7 +22,7 @@ Sources: docs/operate/elastic.md. The chains are augmenting paths, as in least-c
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Sequence
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
@@ -170,35 +170,34 @@ class _PlannerState:
 
 Step = tuple[PartitionKey, NodeId, NodeId]
 """A partition, the source broker and the target broker."""
+Edge = Callable[[NodeId, NodeId], PartitionKey | None]
+"""Returns the partition to move from the first broker to the second, or None if there is none."""
 
 
 def _level(state: _PlannerState) -> None:
     """Evens out the replica counts, and then the preferred leader counts."""
-    while any(_make(_replica_chain(state, donor), state.put) for donor in _by_count(state.eligible_targets, state.count, state.size)):
-        pass
-    while any(
-        _make(_leader_chain(state, donor), state.promote) for donor in _by_count(state.eligible_targets, state.preferred, state.count)
-    ):
-        pass
+    while chain := _next_chain(state.count, state.size, state.movable):
+        for step in chain:
+            state.put(*step)
+    while chain := _next_chain(state.preferred, state.count, state.promotable):
+        for step in chain:
+            state.promote(*step)
 
 
-def _by_count(nodes: Sequence[NodeId], count: dict[NodeId, int], then: dict[NodeId, int]) -> list[NodeId]:
-    return sorted(nodes, key=lambda node_id: (-count[node_id], -then[node_id], node_id))
-
-
-def _replica_chain(state: _PlannerState, donor: NodeId) -> list[Step]:
-    return _chain(donor, _by_count(state.eligible_targets, state.count, state.size)[::-1], state.count, state.movable)
-
-
-def _leader_chain(state: _PlannerState, donor: NodeId) -> list[Step]:
-    return _chain(donor, _by_count(state.eligible_targets, state.preferred, state.count)[::-1], state.preferred, state.promotable)
+def _next_chain(count: dict[NodeId, int], tie_breaker: dict[NodeId, int], edge: Edge) -> list[Step]:
+    """Returns the chain of the broker with the highest count among those that have one, or [] if no broker has one."""
+    most_first = sorted(count, key=lambda node_id: (-count[node_id], -tie_breaker[node_id], node_id))
+    for donor in most_first:
+        if chain := _chain(donor, most_first[::-1], count, edge):
+            return chain
+    return []
 
 
 def _chain(
     donor: NodeId,
     nodes: Sequence[NodeId],
     count: dict[NodeId, int],
-    edge: Callable[[NodeId, NodeId], PartitionKey | None],
+    edge: Edge,
 ) -> list[Step]:
     """Returns the shortest chain of moves from `donor` to a broker with at least two fewer, last move first, or [] if there is none.
 
@@ -206,35 +205,19 @@ def _chain(
     """
     if count[donor] < 2 + min(count.values()):
         return []
-    step_to: dict[NodeId, Step | None] = {donor: None}
-    used: dict[NodeId, Collection[PartitionKey]] = {donor: ()}
+    chain_to: dict[NodeId, list[Step]] = {donor: []}
     queue = [donor]
     for node in queue:
+        used = [key for key, _, _ in chain_to[node]]
         for target in nodes:
-            key = edge(node, target) if target not in step_to else None
-            if key is None or key in used[node]:
+            key = edge(node, target) if target not in chain_to else None
+            if key is None or key in used:
                 continue
-            step_to[target] = (key, node, target)
-            used[target] = (*used[node], key)
+            chain_to[target] = [(key, node, target), *chain_to[node]]
             if count[target] <= count[donor] - 2:
-                return _unwound(step_to, target)
+                return chain_to[target]
             queue.append(target)
     return []
-
-
-def _unwound(step_to: dict[NodeId, Step | None], target: NodeId) -> list[Step]:
-    chain = []
-    step = step_to[target]
-    while step is not None:
-        chain.append(step)
-        step = step_to[step[1]]
-    return chain
-
-
-def _make(chain: list[Step], make: Callable[[PartitionKey, NodeId, NodeId], None]) -> bool:
-    for step in chain:
-        make(*step)
-    return bool(chain)
 
 
 # --- building the plan

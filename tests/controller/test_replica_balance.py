@@ -210,12 +210,12 @@ LIMITS = BalanceLimits.of(BrokerSettings())
 @given(clusters())
 def test_offloading_lowers_the_highest_load_or_moves_nothing(cluster: Cluster) -> None:
     brokers, _ = cluster
-    plan = plan_offloading(*cluster, LIMITS, max_moves=3)
+    plan = plan_offloading(*cluster, LIMITS)
     require_valid(cluster, plan)
     live = [each.node_id for each in brokers if each.is_live]
     if plan.moves:
         assert max(plan.after[each].load for each in live) < max(plan.before[each].load for each in live)
-        assert len(plan.moves) <= 3
+        assert len(plan.moves) == 1
 
 
 @given(clusters())
@@ -231,17 +231,20 @@ def test_offloading_converges(cluster: Cluster) -> None:
 
 def test_partitions_without_another_replica_are_spread_over_idle_brokers() -> None:
     busy = [partition(index, [1], bytes_in=5.0 * MB) for index in range(4)]
-    plan = plan_offloading([broker(1), broker(2)], busy, LIMITS, max_moves=4)
-    assert [share.load for share in plan.after.values()] == [10.0 * MB, 10.0 * MB]
-    assert plan.moves[0].why == (
+    first = plan_offloading([broker(1), broker(2)], busy, LIMITS)
+    second = plan_offloading([broker(1), broker(2)], moved(busy, first.moves), LIMITS)
+    assert [share.load for share in second.after.values()] == [10.0 * MB, 10.0 * MB]
+    assert first.moves[0].why == (
         "broker 1 has a load of 20.0 MB/s and broker 2 has 0.0 MB/s; leading t0-0 is 5.0 MB/s of it; afterwards 15.0 MB/s and 5.0 MB/s"
     )
 
 
 def test_least_loaded_target_wins_a_tie() -> None:
     busy = [partition(index, [1], bytes_in=MB) for index in range(6)] + [partition(9, [2], bytes_in=MB)]
-    plan = plan_offloading([broker(1), broker(2), broker(3)], busy, LIMITS, max_moves=2)
-    assert [move.added for move in plan.moves] == [(3,), (2,)]
+    brokers = [broker(1), broker(2), broker(3)]
+    first = plan_offloading(brokers, busy, LIMITS)
+    second = plan_offloading(brokers, moved(busy, first.moves), LIMITS)
+    assert [move.added for move in first.moves + second.moves] == [(3,), (2,)]
 
 
 def test_smallest_partition_wins_a_tie() -> None:

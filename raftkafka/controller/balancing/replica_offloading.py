@@ -38,30 +38,20 @@ NEAR_BEST_FRACTION = 0.8
 """A smaller partition is preferred if its move achieves at least this fraction of the best gain."""
 
 
-def plan_offloading(
-    brokers: Sequence[PlacedBroker], partitions: Sequence[PlacedPartition], limits: BalanceLimits, *, max_moves: int = 1
-) -> ReplicaPlan:
-    """Plans up to `max_moves` replica moves, each from the broker that is the hottest at that point. The verdict says why it stopped."""
+def plan_offloading(brokers: Sequence[PlacedBroker], partitions: Sequence[PlacedPartition], limits: BalanceLimits) -> ReplicaPlan:
+    """Plans at most one replica move, from the hottest broker. The verdict says why there are no more moves."""
     before = shares_of(brokers, partitions)
-    moves: list[ReplicaMove] = []
-    now = list(partitions)
-    while True:
-        loads = _live_loads(brokers, now)
-        verdict = why_balanced(loads, limits, limits.tolerance / 2 if moves else limits.tolerance)
-        if verdict:
-            break
-        if len(moves) == max_moves:
-            verdict = phrase("reasons.more-after-this")
-            break
-        touched = {move.key for move in moves}
-        offered = [each for each in now if not each.pinned and each.key not in touched]
-        move = _best_move(brokers, offered, loads, min_gain=limits.min_gain * mean_load(loads))
-        if move is None:
-            verdict = _why_stuck(brokers, offered, loads)
-            break
-        moves.append(move)
-        now = moved(now, [move])
-    return ReplicaPlan(moves=tuple(moves), before=before, after=shares_of(brokers, now), verdict=verdict)
+    loads = _live_loads(brokers, partitions)
+    verdict = why_balanced(loads, limits, limits.tolerance)
+    if verdict:
+        return ReplicaPlan(moves=(), before=before, after=before, verdict=verdict)
+    offered = [each for each in partitions if not each.pinned]
+    move = _best_move(brokers, offered, loads, min_gain=limits.min_gain * mean_load(loads))
+    if move is None:
+        return ReplicaPlan(moves=(), before=before, after=before, verdict=_why_stuck(brokers, offered, loads))
+    after_move = moved(partitions, [move])
+    verdict = why_balanced(_live_loads(brokers, after_move), limits, limits.tolerance / 2) or phrase("reasons.more-after-this")
+    return ReplicaPlan(moves=(move,), before=before, after=shares_of(brokers, after_move), verdict=verdict)
 
 
 def _live_loads(brokers: Sequence[PlacedBroker], partitions: Sequence[PlacedPartition]) -> dict[NodeId, float]:

@@ -215,11 +215,10 @@ def _manual_replica_sets(image: MetadataImage, topic: CreatableTopic) -> list[No
     by_index: dict[int, CreatableReplicaAssignment] = {}
     for assignment in topic.assignments:
         if assignment.partition_index in by_index:
-            reason = f"Found multiple manual partition assignments for partition {assignment.partition_index}"
-            raise ApiError(ErrorCode.INVALID_REPLICA_ASSIGNMENT, reason)
+            raise _assignment_error(f"Found multiple manual partition assignments for partition {assignment.partition_index}")
         by_index[assignment.partition_index] = assignment
     if sorted(by_index) != list(range(len(by_index))):
-        raise ApiError(ErrorCode.INVALID_REPLICA_ASSIGNMENT, "partitions should be a consecutive 0-based integer sequence")
+        raise _assignment_error("partitions should be a consecutive 0-based integer sequence")
     return _checked_assignments(image, [by_index[index].broker_ids for index in range(len(by_index))], first_partition=0)
 
 
@@ -234,9 +233,16 @@ def _checked_assignments(
     replica_sets = []
     for partition, brokers in enumerate(assignments, start=first_partition):
         replicas = tuple(NodeId(broker) for broker in brokers)
-        reason = _assignment_error(image, replicas, partition, replication_factor)
-        if reason:
-            raise ApiError(ErrorCode.INVALID_REPLICA_ASSIGNMENT, reason)
+        validate_replicas(image, replicas)
+        if replication_factor is not None and len(replicas) != replication_factor:
+            raise _assignment_error(
+                f"The manual partition assignment includes a partition with {len(replicas)} replica(s), but this is not consistent with "
+                f"previous partitions, which have {replication_factor} replica(s)."
+            )
+        if not any(is_active(image, replica) for replica in replicas):
+            raise _assignment_error(
+                f"All brokers specified in the manual partition assignment for partition {partition} are fenced or in controlled shutdown."
+            )
         replication_factor = len(replicas)
         replica_sets.append(replicas)
     return replica_sets
@@ -244,34 +250,17 @@ def _checked_assignments(
 
 def validate_replicas(image: MetadataImage, replicas: NodeIds) -> None:
     """Raises INVALID_REPLICA_ASSIGNMENT if the replica list is empty, or has a duplicate or unregistered broker."""
-    reason = _replicas_error(image, replicas)
-    if reason:
-        raise ApiError(ErrorCode.INVALID_REPLICA_ASSIGNMENT, reason)
-
-
-def _replicas_error(image: MetadataImage, replicas: NodeIds) -> str:
     if not replicas:
-        return "The manual partition assignment includes an empty replica list."
+        raise _assignment_error("The manual partition assignment includes an empty replica list.")
     for replica in sorted(replicas):
         if replica not in image.brokers:
-            return f"The manual partition assignment includes broker {replica}, but no such broker is registered."
+            raise _assignment_error(f"The manual partition assignment includes broker {replica}, but no such broker is registered.")
         if replicas.count(replica) > 1:
-            return f"The manual partition assignment includes the broker {replica} more than once."
-    return ""
+            raise _assignment_error(f"The manual partition assignment includes the broker {replica} more than once.")
 
 
-def _assignment_error(image: MetadataImage, replicas: NodeIds, partition: int, replication_factor: int | None) -> str:
-    reason = _replicas_error(image, replicas)
-    if reason:
-        return reason
-    if replication_factor is not None and len(replicas) != replication_factor:
-        return (
-            f"The manual partition assignment includes a partition with {len(replicas)} replica(s), but this is not consistent with "
-            f"previous partitions, which have {replication_factor} replica(s)."
-        )
-    if not any(is_active(image, replica) for replica in replicas):
-        return f"All brokers specified in the manual partition assignment for partition {partition} are fenced or in controlled shutdown."
-    return ""
+def _assignment_error(reason: str) -> ApiError:
+    return ApiError(ErrorCode.INVALID_REPLICA_ASSIGNMENT, reason)
 
 
 def _partition_records(
@@ -331,7 +320,7 @@ def _added_partitions(image: MetadataImage, topic: CreatePartitionsTopic, rng: r
         replica_sets = _placed(image, additional, replication_factor, rng)
     elif len(topic.assignments) != additional:
         reason = f"Attempted to add {additional} additional partition(s), but only {len(topic.assignments)} assignment(s) were specified."
-        raise ApiError(ErrorCode.INVALID_REPLICA_ASSIGNMENT, reason)
+        raise _assignment_error(reason)
     else:
         assignments = [assignment.broker_ids for assignment in topic.assignments]
         replica_sets = _checked_assignments(image, assignments, first_partition=current, replication_factor=replication_factor)

@@ -19,7 +19,7 @@ from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.repeated import repeated
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.decision import Charge, Decision
-from raftkafka.controller.leader_changes import is_active
+from raftkafka.controller.leader_changes import active_brokers, is_active
 from raftkafka.controller.topics.placement import UsableBroker, place
 from raftkafka.metadata.config_checks import check_compaction_lags, check_topic_configs
 from raftkafka.metadata.config_defs import TOPIC_DEFS, canonical_text
@@ -104,8 +104,7 @@ class _Creation:
             records.append(ConfigRecord(resource_type=ResourceType.TOPIC, resource_name=topic.name, name=name, value=value))
         records.extend(_partition_records(self._image, topic_id, 0, replica_sets))
         self.records += records
-        if "." in topic.name or "_" in topic.name:
-            self._collision_keys.setdefault(_collision_key(topic.name), topic.name)
+        self._collision_keys.setdefault(_collision_key(topic.name), topic.name)
         replication_factor = len(replica_sets[0])
         self.observed.append(
             observed("topic-created", topic=topic.name, partitions=len(replica_sets), replication_factor=replication_factor)
@@ -130,10 +129,9 @@ class _Creation:
         validate_topic_name(name)
         if name in self._image.topics.by_name:
             raise ApiError(ErrorCode.TOPIC_ALREADY_EXISTS, f"Topic '{name}' already exists.")
-        if "." in name or "_" in name:
-            other = self._collision_keys.get(_collision_key(name))
-            if other is not None:
-                raise ApiError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"Topic '{name}' collides with existing topic: {other}")
+        other = self._collision_keys.get(_collision_key(name))
+        if other is not None:
+            raise ApiError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"Topic '{name}' collides with existing topic: {other}")
 
     def _replica_sets(self, topic: CreatableTopic) -> list[NodeIds]:
         if topic.assignments:
@@ -267,7 +265,7 @@ def _partition_records(
     image: MetadataImage, topic_id: TopicId, first_partition: int, replica_sets: Sequence[NodeIds]
 ) -> list[PartitionRecord]:
     """Returns the records of new partitions. The live replicas form the ISR, and the first of them is the leader."""
-    active = {node_id for node_id, broker in image.brokers.items() if broker.is_active}
+    active = active_brokers(image)
     records = []
     for partition, replicas in enumerate(replica_sets, start=first_partition):
         isr = tuple(replica for replica in replicas if replica in active)

@@ -43,11 +43,11 @@ class KeyedRecord(NamedTuple):
     end: int
 
 
-def plain_records(batch: Buffer, header: BatchHeader, limit_bytes: int = DEFAULT_LIMIT_BYTES) -> bytes:
-    """Returns the decompressed records of a batch. Raises `CorruptRecord` if they are corrupt or exceed `limit_bytes`."""
+def plain_records(batch: Buffer, header: BatchHeader) -> bytes:
+    """Returns the decompressed records of a batch. Raises `CorruptRecord` if they are corrupt or exceed `DEFAULT_LIMIT_BYTES`."""
     if header.compression_id not in Compression._value2member_map_:
         raise CorruptRecord(f"unknown compression {header.compression_id}")
-    return decompress(Compression(header.compression_id), memoryview(batch)[HEADER_SIZE : header.size_bytes], limit_bytes)
+    return decompress(Compression(header.compression_id), memoryview(batch)[HEADER_SIZE : header.size_bytes])
 
 
 def readable_records(batch: bytes, header: BatchHeader) -> bytes | None:

@@ -12,6 +12,7 @@ Invariants
 from __future__ import annotations
 
 from collections.abc import Iterator
+from operator import attrgetter
 from typing import NamedTuple
 
 from raftkafka.base.disk import Buffer
@@ -59,7 +60,7 @@ def with_max_timestamp(header: BatchHeader, batch: Buffer, position: int = 0) ->
 
 def latest_record(batch: Buffer, header: BatchHeader, position: int = 0) -> TimedRecord | None:
     """Returns the first record with the max timestamp, or None if no record is readable."""
-    return max(timed_records(batch, header, position), key=_time, default=None)
+    return max(timed_records(batch, header, position), key=attrgetter("timestamp"), default=None)
 
 
 def timed_records(batch: Buffer, header: BatchHeader, position: int = 0) -> Iterator[TimedRecord]:
@@ -85,7 +86,3 @@ def timed_records(batch: Buffer, header: BatchHeader, position: int = 0) -> Iter
     except (CorruptRecord, IndexError, ValueError):
         if not crc_matches(batch, header, position):
             raise CorruptRecord(f"wrong checksum in the batch at offset {header.base_offset}") from None
-
-
-def _time(record: TimedRecord) -> int:
-    return record.timestamp

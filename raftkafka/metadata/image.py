@@ -27,7 +27,7 @@ from raftkafka.base.errors import DecodeError
 from raftkafka.base.formats import require_known_format
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
 from raftkafka.metadata.acls import AclsImage
-from raftkafka.metadata.brokers import BrokerRegistration, BrokersReplay, Endpoint
+from raftkafka.metadata.brokers import BrokerRegistration, BrokersReplay
 from raftkafka.metadata.client_quotas import ClientQuotasImage
 from raftkafka.metadata.configs import ConfigResource, ConfigsImage, NamedValuesReplay, ResourceType
 from raftkafka.metadata.damage_marks import DAMAGE_RESOURCE_TYPE
@@ -56,7 +56,6 @@ from raftkafka.metadata.topics import PartitionRegistration, TopicImage, TopicsI
 
 __all__ = [
     "BrokerRegistration",
-    "Endpoint",
     "ImageEntry",
     "ImageReplay",
     "MetadataDelta",

@@ -27,8 +27,6 @@ class RaftStatus:
     leader_id: NodeId | None
     epoch: int
     high_watermark: int
-    log_start_offset: int
-    log_end_offset: int
     role: str
     voters: tuple[ReplicaStatus, ...]
     observers: tuple[ReplicaStatus, ...]
@@ -56,8 +54,6 @@ def status_of(state: RaftState, now_ms: int) -> RaftStatus:
         leader_id=state.leader_id,
         epoch=state.epoch,
         high_watermark=state.high_watermark,
-        log_start_offset=state.log.start_offset,
-        log_end_offset=state.log.end_offset,
         role=role_name(state),
         voters=tuple(voters),
         observers=tuple(observers),

@@ -14,8 +14,8 @@ Clients notice every move, so the balancer avoids reacting to noise:
 - Nothing moves for load while a returning broker is waiting for its preferred leader elections.
 
 Invariants
-- Nothing moves for load until every live broker has reported (`LoadReports.has_enough_reports`). This applies after a controller failover and
-  after a broker restart. Until then, the periodic checks elect preferred leaders regardless of load.
+- Nothing moves for load until every live broker has reported (`LoadReports.has_enough_reports`). This applies after a controller failover
+  and after a broker restart. Until then, the periodic checks elect preferred leaders regardless of load.
 - The balancer's state is lost in a controller failover. That only affects how soon a partition moves again.
 - A round without moves logs nothing, except that it logs each new reason for being stuck once.
 

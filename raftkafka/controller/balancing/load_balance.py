@@ -53,12 +53,11 @@ SWAPPED_PARTITIONS = 64
 
 @attrs.frozen(kw_only=True)
 class PartitionLoad:
-    """The smoothed per-second rates of one partition. `size` is the size of its log in bytes."""
+    """The smoothed per-second rates of one partition."""
 
     bytes_in: float = 0.0
     bytes_out: float = 0.0
     requests: float = 0.0
-    size: int = 0
 
     def of_leader(self, replica_count: int) -> float:
         """Returns the load on the partition's leader, in bytes per second."""

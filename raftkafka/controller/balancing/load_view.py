@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from raftkafka.base.ids import INTERNAL_TOPICS, NO_NODE, PartitionKey
-from raftkafka.base.rules import NO_RULES, Rules
+from raftkafka.base.rules import Rules
 from raftkafka.controller.balancing.load_balance import LoadedPartition, PartitionLoad, broker_loads, hottest, mean_load
 from raftkafka.controller.balancing.load_reports import LoadReports
 from raftkafka.controller.balancing.preferred_leaders import candidates
@@ -24,9 +24,7 @@ from raftkafka.metadata.topics import PartitionRegistration
 class LoadView:
     """The input for one balancing round. `in_cooldown` holds the partitions that moved recently."""
 
-    def __init__(
-        self, image: MetadataImage, loads: LoadReports, in_cooldown: Collection[PartitionKey], disabled_rules: Rules = NO_RULES
-    ) -> None:
+    def __init__(self, image: MetadataImage, loads: LoadReports, in_cooldown: Collection[PartitionKey], disabled_rules: Rules) -> None:
         self.image = image
         self.in_cooldown = in_cooldown
         self._loads = loads

@@ -232,23 +232,22 @@ class _PlannerState:
 
     def make(self, step: Step) -> list[LeaderMove]:
         before = dict(self.loads)
-        sources = [self.led[partition.key] for partition, _ in step]
-        for (partition, target), source in zip(step, sources, strict=True):
-            self._movable[source].remove(partition)
-            self.loads[source] -= partition.shift
+        for partition, target in step:
+            self._movable[partition.leader].remove(partition)
+            self.loads[partition.leader] -= partition.shift
             self.loads[target] += partition.shift
             self.led[partition.key] = target
         return [
             LeaderMove(
                 key=partition.key,
                 name=partition.name,
-                source=source,
+                source=partition.leader,
                 target=target,
-                source_load=before[source],
-                source_load_after=self.loads[source],
+                source_load=before[partition.leader],
+                source_load_after=self.loads[partition.leader],
                 target_load_after=self.loads[target],
             )
-            for (partition, target), source in zip(step, sources, strict=True)
+            for partition, target in step
         ]
 
 

@@ -142,13 +142,14 @@ S = TypeVar("S", bound=Shard)
 class ShardHandle:
     """A shard's access to the runtime: its timers, its log and the scheduler."""
 
-    def __init__(self, runtime: CoordinatorRuntime[S], partition: int, leader_epoch: int) -> None:
+    def __init__(self, runtime: CoordinatorRuntime[S], log: CoordinatorLog, partition: int, leader_epoch: int) -> None:
         self.partition = partition
         self.leader_epoch = leader_epoch
         self.timers = Timers(runtime.wake_for_timer)
         self.waiting: deque[_Waiting] = deque()
         self.end_offset = self.high_watermark = 0
         self._runtime = runtime
+        self._log = log
 
     def append(
         self,
@@ -165,19 +166,27 @@ class ShardHandle:
         to its transaction. Use `outlives_session` if `committed` continues a state transition rather than a single request: it then keeps
         waiting when the session expires.
         """
-        self._runtime.append(self, records, committed, instant, producer=producer, outlives_session=outlives_session)
+        term = self._runtime.writable_term(self)
+        for batch, written in encode_batches(records, wall_ms=instant.wall_ms, producer=producer):
+            end_offset = self._log.append(self.partition, batch, instant.now_ms)
+            for offset, (key, value, change) in enumerate(written, end_offset - len(written)):
+                term.shard.replay(LogRecord(offset, key, value, producer.producer_id, change))
+            self.end_offset = end_offset
+        self._runtime.appended(term, committed, instant, _Wait.TRANSITION if outlives_session else _Wait.WRITE)
 
     def end_transaction(
         self, marker: bytes, *, producer_id: int, commits: bool, has_own_epoch: bool, committed: Committed, instant: Instant
     ) -> None:
         """Like `append`, for the marker that ends a producer's transaction."""
-        self._runtime.end_transaction(
-            self, marker, producer_id=producer_id, commits=commits, has_own_epoch=has_own_epoch, committed=committed, instant=instant
-        )
+        term = self._runtime.writable_term(self)
+        end_offset = self._log.append(self.partition, marker, instant.now_ms, has_own_epoch=has_own_epoch)
+        term.shard.replay(TransactionEnd(end_offset - 1, producer_id, commits))
+        self.end_offset = end_offset
+        self._runtime.appended(term, committed, instant, _Wait.WRITE)
 
     def has_open_transaction(self, producer: BatchProducer) -> bool:
         """Returns whether the producer has an open transaction in this partition."""
-        return self._runtime.has_open_transaction(self.partition, producer)
+        return self._log.has_open_transaction(self.partition, producer)
 
     def now(self) -> Instant:
         """Returns the time of the last call into the coordinator. Background tasks use it as the current time."""
@@ -321,7 +330,7 @@ class CoordinatorRuntime(Generic[S]):
 
     def _open(self, partition: int, leader_epoch: int) -> None:
         """Starts a new term with an empty shard, and schedules its loading."""
-        handle = ShardHandle(self, partition, leader_epoch)
+        handle = ShardHandle(self, self._log, partition, leader_epoch)
         term = self._terms[partition] = _Term(handle, self._open_shard(handle))
         term.opened_ms = self.now.now_ms
         try:
@@ -555,52 +564,15 @@ class CoordinatorRuntime(Generic[S]):
         check_ms = deadline_ms - STALL_CHECK_MS
         self.wake_at(check_ms if check_ms > self.now.now_ms and deadline_ms != NEVER_MS else deadline_ms)
 
-    def append(
-        self,
-        handle: ShardHandle,
-        records: Iterable[CoordinatorRecord],
-        committed: Committed,
-        instant: Instant,
-        *,
-        producer: BatchProducer = NO_PRODUCER,
-        outlives_session: bool = False,
-    ) -> None:
-        """See `ShardHandle.append`."""
-        term = self._term_of(handle)
-        for batch, written in encode_batches(records, wall_ms=instant.wall_ms, producer=producer):
-            end_offset = self._log.append(handle.partition, batch, instant.now_ms)
-            self._replay(term, written, end_offset, producer)
-        self._appended(term, committed, instant, _Wait.TRANSITION if outlives_session else _Wait.WRITE)
-
-    def end_transaction(
-        self,
-        handle: ShardHandle,
-        marker: bytes,
-        *,
-        producer_id: int,
-        commits: bool,
-        has_own_epoch: bool,
-        committed: Committed,
-        instant: Instant,
-    ) -> None:
-        """See `ShardHandle.end_transaction`."""
-        term = self._term_of(handle)
-        end_offset = self._log.append(handle.partition, marker, instant.now_ms, has_own_epoch=has_own_epoch)
-        term.shard.replay(TransactionEnd(end_offset - 1, producer_id, commits))
-        handle.end_offset = end_offset
-        self._appended(term, committed, instant, _Wait.WRITE)
-
-    def has_open_transaction(self, partition: int, producer: BatchProducer) -> bool:
-        """See `ShardHandle.has_open_transaction`."""
-        return self._log.has_open_transaction(partition, producer)
-
-    def _term_of(self, handle: ShardHandle) -> _Term[S]:
+    def writable_term(self, handle: ShardHandle) -> _Term[S]:
+        """Returns the term of a shard that is about to append. Raises NOT_COORDINATOR if the term has ended or is paused."""
         term = self._terms.get(handle.partition)
         if term is None or term.handle is not handle or self._lapse is not None:
             raise ApiError(ErrorCode.NOT_COORDINATOR)
         return term
 
-    def _appended(self, term: _Term[S], committed: Committed, instant: Instant, kind: _Wait) -> None:
+    def appended(self, term: _Term[S], committed: Committed, instant: Instant, kind: _Wait) -> None:
+        """Calls `committed` when the records that the shard has just appended are committed."""
         handle = term.handle
         if self._unsafe_acknowledge_early:
             committed(None, instant)
@@ -621,12 +593,6 @@ class CoordinatorRuntime(Generic[S]):
         handle.waiting.append(waiting)
         self._deadlines.append(waiting)
         self.wake_at(waiting.deadline_ms)
-
-    def _replay(self, term: _Term[S], written: Sequence[CoordinatorRecord], end_offset: int, producer: BatchProducer) -> None:
-        replay, producer_id = term.shard.replay, producer.producer_id
-        for offset, (key, value, change) in enumerate(written, end_offset - len(written)):
-            replay(LogRecord(offset, key, value, producer_id, change))
-        term.handle.end_offset = end_offset
 
     def _advance(self, term: _Term[S], high_watermark: int, instant: Instant) -> None:
         # A notification may be older than the value that an append has read.

@@ -83,6 +83,10 @@ UNSAFE_LOAD_CHUNK_BYTES, UNSAFE_LOAD_PAUSE_MS = 1_024, 20
 Committed = Callable[[ApiError | None, Instant], None]
 
 
+def ignore_result(error: ApiError | None, instant: Instant) -> None:
+    """The callback for an append whose commit no request waits for."""
+
+
 class CoordinatorLog(Protocol):
     """The partitions of a coordinator's topic that this node leads."""
 

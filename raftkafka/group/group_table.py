@@ -21,7 +21,7 @@ from raftkafka.base.scheduler import for_each
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.config.group import GroupConfig
 from raftkafka.coordinator.records import CoordinatorRecord
-from raftkafka.coordinator.runtime import Committed, ShardHandle
+from raftkafka.coordinator.runtime import Committed, ShardHandle, ignore_result
 from raftkafka.coordinator.share_states import ShareStateRequests, ShareStateResult, StateApi
 from raftkafka.coordinator.timers import Instant
 from raftkafka.coordinator.verification import VerificationGuards
@@ -58,10 +58,6 @@ class ShareSupport:
 
 US_PER_TIMER, US_PER_RESPONSE = 5, 30
 """The estimated CPU time, in microseconds, to start a session timer and to send one response."""
-
-
-def _ignore_result(error: ApiError | None, instant: Instant) -> None:
-    """The callback for an append whose commit no request waits for."""
 
 
 class GroupTable:
@@ -173,7 +169,7 @@ class GroupTable:
     def create(self, group_id: str, instant: Instant) -> ClassicGroup:
         """Writes the first record of an Empty group, and returns the group. Raises `ApiError`, and creates nothing, if the append fails."""
         assert self.state.groups.get(group_id) is None, "a group was created twice"
-        self.append([group_record(group_id, GroupMetadata(state_timestamp_ms=instant.wall_ms))], _ignore_result, instant)
+        self.append([group_record(group_id, GroupMetadata(state_timestamp_ms=instant.wall_ms))], ignore_result, instant)
         classic_group = self.find(group_id)
         assert classic_group is not None, "replaying a group record did not create the group"
         return classic_group

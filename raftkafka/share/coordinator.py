@@ -18,7 +18,7 @@ from raftkafka.coordinator.base import Coordinator
 from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.coordinator.records import KeyValue, LogEntry, LogRecord
-from raftkafka.coordinator.runtime import CoordinatorLog, CoordinatorRuntime, ShardHandle
+from raftkafka.coordinator.runtime import CoordinatorLog, CoordinatorRuntime, ShardHandle, ignore_result
 from raftkafka.coordinator.share_states import (
     SHARE_STATE_TOPIC,
     ResultsCallback,
@@ -37,10 +37,6 @@ US_PER_STATE = 2
 """The estimated CPU time, in microseconds, to check whether a state belongs to a deleted topic."""
 US_PER_RESPONSE = 150
 """The estimated CPU time, in microseconds, to handle one share-partition and write its state."""
-
-
-def _ignore_result(error: ApiError | None, instant: Instant) -> None:
-    """The callback for an append whose commit no request waits for."""
 
 
 class ShareShard:
@@ -107,7 +103,7 @@ class ShareShard:
         for key in list(self.state.states):
             if key.partition.topic_id in topics and key in self.state.states:
                 with contextlib.suppress(ApiError):  # the state then remains, but is never requested again
-                    self._handle.append([state_record(key, None)], _ignore_result, self._handle.now())
+                    self._handle.append([state_record(key, None)], ignore_result, self._handle.now())
             yield US_PER_STATE
 
     def run_task(self, work: CooperativeTask) -> None:

@@ -21,7 +21,7 @@ from raftkafka.base.rules import Rule
 from raftkafka.base.scheduler import STEP_US, CooperativeTask
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.coordinator.records import KeyValue, LogEntry, LogRecord
-from raftkafka.coordinator.runtime import Committed, ShardHandle
+from raftkafka.coordinator.runtime import Committed, ShardHandle, ignore_result
 from raftkafka.coordinator.timers import Instant
 from raftkafka.transaction.markers import MarkerQueue, PendingCompletion
 from raftkafka.transaction.records import transaction_record
@@ -43,10 +43,6 @@ class _Waiting:
     transactional_id: str
     resume: Callable[[Instant], None]
     reject: Callable[[ApiError], None]
-
-
-def _ignore_result(error: ApiError | None, instant: Instant) -> None:
-    """The callback for an append whose commit no request waits for."""
 
 
 class TransactionShard:
@@ -189,7 +185,7 @@ class TransactionShard:
             self._start_markers(transactional_id)
             return
         try:
-            self.write(transactional_id, Decision(transaction=transaction), _ignore_result, instant)
+            self.write(transactional_id, Decision(transaction=transaction), ignore_result, instant)
         except ApiError:
             again = instant.now_ms + RETRY_MS
             self._handle.timers.schedule(("take-over", transactional_id), again, lambda later: self._take_over(transactional_id, later))
@@ -215,7 +211,7 @@ class TransactionShard:
             return
         finished = Decision(transaction=completed(transaction, wall_ms=instant.wall_ms))
         try:
-            self.write(transactional_id, finished, _ignore_result, instant)
+            self.write(transactional_id, finished, ignore_result, instant)
         except ApiError:
             again = instant.now_ms + RETRY_MS
             self._handle.timers.schedule(("complete", transactional_id), again, lambda later: self.complete(completion, later))
@@ -260,7 +256,7 @@ class TransactionShard:
 
     def _remove(self, transactional_id: str, instant: Instant) -> None:
         try:
-            self.write(transactional_id, Decision(), _ignore_result, instant)
+            self.write(transactional_id, Decision(), ignore_result, instant)
         except ApiError:
             return
         self._last_epochs.pop(transactional_id, None)

@@ -19,7 +19,7 @@ import attrs
 from raftkafka.base.errors import ApiError
 from raftkafka.base.scheduler import INLINE_BUDGET_US, LONG_STEP_NEXT, CooperativeTask, for_each, run_to_completion
 from raftkafka.coordinator.records import EncodedRecords
-from raftkafka.coordinator.runtime import Committed
+from raftkafka.coordinator.runtime import Committed, ignore_result
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.classic_group import ClassicGroup
 from raftkafka.group.classic_group import Member as ClassicMember
@@ -42,7 +42,7 @@ US_PER_WRITTEN = 8
 def delete_empty_group(table: GroupTable, group: ConsumerGroup, instant: Instant) -> None:
     """Deletes an empty consumer group so that a classic group can take its id. Its offsets are kept. Raises `ApiError`."""
     assert group.is_empty, "a consumer group was deleted while it had members"
-    table.append([encode(group.group_id, change) for change in group.removal()], lambda error, _: None, instant)
+    table.append([encode(group.group_id, change) for change in group.removal()], ignore_result, instant)
 
 
 def can_downgrade(table: GroupTable, group: ConsumerGroup) -> bool:

@@ -10,6 +10,7 @@ import xxhash
 
 from raftkafka.base.errors import ApiError
 from raftkafka.base.scheduler import CooperativeTask, run_to_completion
+from raftkafka.coordinator.runtime import ignore_result
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.group_table import GroupTable
@@ -80,7 +81,7 @@ def _assign_in_steps(
             some: Sequence[TargetChange | TargetEpochChange] = list(islice(changes, TARGETS_AT_ONCE)) or [
                 TargetEpochChange(epoch, table.now().wall_ms)
             ]
-            table.append([group.record(change) for change in some], lambda error, _: None, table.now())
+            table.append([group.record(change) for change in some], ignore_result, table.now())
             yield US_PER_TARGET * len(some)
         pacing.assigned_ms = pacing.changed_ms = table.now().now_ms
         report()

@@ -6,7 +6,13 @@ or retry later. Source: Apache Kafka's `CoordinatorOperationExceptionHelper`.
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from typing import Any, TypeVar
+
 from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.coordinator.runtime import Committed
+
+R = TypeVar("R")
 
 _TRANSLATED = {
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: ErrorCode.COORDINATOR_NOT_AVAILABLE,
@@ -24,3 +30,15 @@ _TRANSLATED = {
 def client_error(error: ApiError) -> ErrorCode:
     """Returns the error code that a client receives for an error from the coordinator or its log."""
     return _TRANSLATED.get(error.code, error.code)
+
+
+def error_response(response_type: Callable[..., R], error: ApiError, **fields: Any) -> R:
+    """Returns the response for a rejected request. It includes the error message if this type of response has a field for it."""
+    if hasattr(response_type, "error_message"):
+        fields["error_message"] = error.message or None
+    return response_type(error_code=client_error(error), **fields)
+
+
+def respond_on_commit(response: R, done: Callable[[R], None]) -> Committed:
+    """Returns a commit callback that sends the response, or an error response of the same type if the commit fails."""
+    return lambda error, _: done(response if error is None else error_response(type(response), error))

@@ -20,7 +20,7 @@ from raftkafka.base.scheduler import LONG_STEP_NEXT, CooperativeScheduler, Coope
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.config.group import GroupConfig
 from raftkafka.coordinator.base import Coordinator
-from raftkafka.coordinator.errors import client_error
+from raftkafka.coordinator.errors import client_error, error_response
 from raftkafka.coordinator.partitions import partition_for as partition_for
 from raftkafka.coordinator.runtime import CoordinatorLog, CoordinatorRuntime, ShardHandle
 from raftkafka.coordinator.share_states import SendStateRequests, ShareStateRequests, ShareStateResult, StateApi
@@ -214,7 +214,7 @@ class GroupCoordinator(Coordinator[GroupShard]):
             instant = context.instant
             self._operate(request.group_id, lambda table: joining.join(table, request, context, respond, instant), instant)
         except ApiError as error:
-            respond(JoinGroupResponse(error_code=client_error(error)))
+            respond(error_response(JoinGroupResponse, error))
 
     def sync_group(self, request: SyncGroupRequest, context: RequestContext, done: Callable[[SyncGroupResponse], None]) -> None:
         """Handles SyncGroup, versions 0 to 5."""
@@ -223,7 +223,7 @@ class GroupCoordinator(Coordinator[GroupShard]):
             instant = context.instant
             self._operate(request.group_id, lambda table: syncing.sync(table, request, done, instant), instant)
         except ApiError as error:
-            done(SyncGroupResponse(error_code=client_error(error)))
+            done(error_response(SyncGroupResponse, error))
 
     def heartbeat(self, request: HeartbeatRequest, context: RequestContext, done: Callable[[HeartbeatResponse], None]) -> None:
         """Handles Heartbeat, versions 0 to 4."""
@@ -244,7 +244,7 @@ class GroupCoordinator(Coordinator[GroupShard]):
             instant = context.instant
             self._operate(request.group_id, lambda table: leaving.leave(table, request, context.api_version, done, instant), instant)
         except ApiError as error:
-            done(LeaveGroupResponse(error_code=client_error(error)))
+            done(error_response(LeaveGroupResponse, error))
 
     def consumer_group_heartbeat(
         self,
@@ -261,7 +261,7 @@ class GroupCoordinator(Coordinator[GroupShard]):
             instant = context.instant
             self._operate(request.group_id, lambda table: heartbeat.heartbeat(table, request, context, client, done, instant), instant)
         except ApiError as error:
-            done(heartbeat.rejected(error))
+            done(error_response(ConsumerGroupHeartbeatResponse, error))
 
     def share_group_heartbeat(
         self, request: ShareGroupHeartbeatRequest, context: RequestContext, done: Callable[[ShareGroupHeartbeatResponse], None]
@@ -274,7 +274,7 @@ class GroupCoordinator(Coordinator[GroupShard]):
             instant = context.instant
             self._operate(request.group_id, lambda table: heartbeat.heartbeat(table, request, context, done, instant), instant)
         except ApiError as error:
-            done(heartbeat.rejected(error))
+            done(error_response(ShareGroupHeartbeatResponse, error))
 
     # --- offsets
 
@@ -535,10 +535,7 @@ class GroupCoordinator(Coordinator[GroupShard]):
             try:
                 offsets.describe(self.table(group.group_id), group, partial(respond, index))
             except ApiError as error:
-                failed = DescribeShareGroupOffsetsResponseGroup(
-                    group_id=group.group_id, error_code=client_error(error), error_message=error.message or None
-                )
-                respond(index, failed)
+                respond(index, error_response(DescribeShareGroupOffsetsResponseGroup, error, group_id=group.group_id))
 
     def alter_share_group_offsets(
         self, request: AlterShareGroupOffsetsRequest, context: RequestContext, done: Callable[[AlterShareGroupOffsetsResponse], None]
@@ -551,7 +548,7 @@ class GroupCoordinator(Coordinator[GroupShard]):
             _require_group_id(request.group_id)
             self._operate(request.group_id, lambda table: offsets.alter(table, request, done, instant), instant)
         except ApiError as error:
-            done(AlterShareGroupOffsetsResponse(error_code=client_error(error), error_message=error.message or None))
+            done(error_response(AlterShareGroupOffsetsResponse, error))
 
     def delete_share_group_offsets(
         self, request: DeleteShareGroupOffsetsRequest, context: RequestContext, done: Callable[[DeleteShareGroupOffsetsResponse], None]
@@ -564,7 +561,7 @@ class GroupCoordinator(Coordinator[GroupShard]):
             _require_group_id(request.group_id)
             self._operate(request.group_id, lambda table: offsets.delete(table, request, done, instant), instant)
         except ApiError as error:
-            done(DeleteShareGroupOffsetsResponse(error_code=client_error(error), error_message=error.message or None))
+            done(error_response(DeleteShareGroupOffsetsResponse, error))
 
     def list_groups(self, request: ListGroupsRequest, context: RequestContext, done: Callable[[ListGroupsResponse], None]) -> None:
         """Handles ListGroups, versions 0 to 5. A broker whose session has lapsed returns an error, because its groups may have moved."""
@@ -621,7 +618,7 @@ class GroupCoordinator(Coordinator[GroupShard]):
             instant = context.instant
             self._operate(request.group_id, lambda table: removal.delete_offsets(table, request, self._topics, done, instant), instant)
         except ApiError as error:
-            done(OffsetDeleteResponse(error_code=client_error(error)))
+            done(error_response(OffsetDeleteResponse, error))
 
 
 def _require_group_id(group_id: str) -> None:

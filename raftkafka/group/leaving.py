@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.coordinator.errors import client_error
+from raftkafka.coordinator.errors import respond_on_commit
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.classic_group import UNKNOWN_MEMBER_ID, ClassicGroup, ClassicGroupState
 from raftkafka.group.group_table import GroupTable, heartbeat_key
@@ -55,11 +55,7 @@ def leave(
         rebalance_or_complete_join(table, group, f"left: {', '.join(left)}", instant)
     elif group.state is ClassicGroupState.PREPARING_REBALANCE:
         complete_join_if_all_joined(table, group, instant)
-
-    def committed(error: ApiError | None, _: Instant) -> None:
-        done(response if error is None else LeaveGroupResponse(error_code=client_error(error)))
-
-    table.after_commit(committed, instant)
+    table.after_commit(respond_on_commit(response, done), instant)
 
 
 def _remove(table: GroupTable, group: ClassicGroup, identity: MemberIdentity) -> ErrorCode:

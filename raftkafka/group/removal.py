@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Union
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_TOPIC_ID, TopicId, TopicPartition
 from raftkafka.base.scheduler import STEP_US, CooperativeTask
-from raftkafka.coordinator.errors import client_error
+from raftkafka.coordinator.errors import client_error, respond_on_commit
 from raftkafka.coordinator.records import CoordinatorRecord
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.classic_group import ClassicGroup, ClassicGroupState
@@ -110,12 +110,8 @@ def delete_offsets(
     if not removed:
         done(response)
         return
-
-    def committed(error: ApiError | None, _: Instant) -> None:
-        done(response if error is None else OffsetDeleteResponse(error_code=client_error(error)))
-
     records = _tombstones(request.group_id, dict.fromkeys(removed))
-    table.write_tombstones([request.group_id], records, committed, instant)
+    table.write_tombstones([request.group_id], records, respond_on_commit(response, done), instant)
 
 
 def _is_set(table: GroupTable, group_id: str, partition: TopicPartition) -> bool:

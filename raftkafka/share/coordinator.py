@@ -15,7 +15,7 @@ from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.base.rules import NO_RULES, Rules
 from raftkafka.base.scheduler import CooperativeScheduler, CooperativeTask
 from raftkafka.coordinator.base import Coordinator
-from raftkafka.coordinator.errors import client_error
+from raftkafka.coordinator.errors import error_response
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.coordinator.records import KeyValue, LogEntry, LogRecord
 from raftkafka.coordinator.runtime import CoordinatorLog, CoordinatorRuntime, ShardHandle, ignore_result
@@ -91,7 +91,7 @@ class ShareShard:
         decision = decide(api, known, state_request, instant.wall_ms)
 
         def committed(error: ApiError | None, later: Instant) -> None:
-            done(decision.result if error is None else _error_result(error), later)
+            done(decision.result if error is None else error_response(ShareStateResult, error), later)
 
         if decision.state is known:
             self._handle.after_commit(committed, instant)
@@ -168,7 +168,7 @@ class ShareCoordinator(Coordinator[ShareShard]):
                 try:
                     self._handle_one(api, ShareKey(group_id, partition), state_request, done, now)
                 except ApiError as error:
-                    done(partition, _error_result(error), now)
+                    done(partition, error_response(ShareStateResult, error), now)
                 yield US_PER_RESPONSE
 
         if not state_requests:
@@ -195,7 +195,3 @@ class ShareCoordinator(Coordinator[ShareShard]):
         self._runtime.operate(
             partition_for(str(key), count), lambda shard: shard.handle_request(api, key, state_request, on_result, instant), instant
         )
-
-
-def _error_result(error: ApiError) -> ShareStateResult:
-    return ShareStateResult(error_code=client_error(error), error_message=error.message or None)

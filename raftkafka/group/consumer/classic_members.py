@@ -15,7 +15,7 @@ import attrs
 
 from raftkafka.base.errors import ApiError, DecodeError, ErrorCode
 from raftkafka.base.ids import PartitionKey, id_to_text, random_id
-from raftkafka.coordinator.errors import client_error
+from raftkafka.coordinator.errors import client_error, respond_on_commit
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.consumer.consumer_group import ConsumerDraft, ConsumerGroup, ConsumerGroupState
 from raftkafka.group.consumer.downgrade import can_downgrade, convert_to_classic, is_large_downgrade, start_downgrade_task
@@ -82,10 +82,7 @@ def join(
         protocol_name=protocols[0][0],
         member_id=member_id,
     )
-
-    def committed(error: ApiError | None, _: Instant) -> None:
-        done(response if error is None else JoinGroupResponse(error_code=client_error(error)))
-
+    committed = respond_on_commit(response, done)
     replaces_last_consumer_member = not group.has_only_classic_members and can_downgrade(table, draft.group)
     if replaces_last_consumer_member and not is_large_downgrade(draft.group):
         is_stable = draft.group.state is ConsumerGroupState.STABLE
@@ -131,13 +128,9 @@ def sync(
         protocol_name=request.protocol_name,
         assignment=write_assignment(current_assignment.assigned, table.topics, classic.protocols[0][1]),
     )
-
-    def committed(error: ApiError | None, _: Instant) -> None:
-        done(response if error is None else SyncGroupResponse(error_code=client_error(error)))
-
     table.timers.cancel(member_sync_key(group.group_id, member_id))
     start_session_timer(table, group, member_id, instant)
-    table.after_commit(committed, instant)
+    table.after_commit(respond_on_commit(response, done), instant)
 
 
 def heartbeat(table: GroupTable, group: ConsumerGroup, request: HeartbeatRequest, instant: Instant) -> None:

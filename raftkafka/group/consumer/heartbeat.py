@@ -16,6 +16,7 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import id_to_text, random_id
 from raftkafka.base.rules import Rule
 from raftkafka.config.broker import BrokerSettings
+from raftkafka.coordinator.errors import respond_on_commit
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.consumer.changes import CurrentAssignmentChange
 from raftkafka.group.consumer.consumer_group import ConsumerDraft, ConsumerGroup
@@ -26,14 +27,7 @@ from raftkafka.group.consumer.values import STATIC_LEAVE_EPOCH, CurrentAssignmen
 from raftkafka.group.context import RequestContext
 from raftkafka.group.group_table import GroupTable
 from raftkafka.group.modern.changes import MemberChange, heartbeat_assignment, partitions_in
-from raftkafka.group.modern.heartbeat import (
-    error_response,
-    fenced_epoch,
-    next_interval_ms,
-    require_not_blank,
-    require_room,
-    respond_on_commit,
-)
+from raftkafka.group.modern.heartbeat import fenced_epoch, next_interval_ms, require_not_blank, require_room
 from raftkafka.group.modern.values import JOIN_EPOCH, LEAVE_EPOCH, Partitions
 from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse
 from raftkafka.security.authorizer import Client
@@ -41,11 +35,6 @@ from raftkafka.security.authorizer import Client
 HeartbeatDone = Callable[[ConsumerGroupHeartbeatResponse], None]
 
 _FIRST_VERSION_WITH_CLIENT_MEMBER_ID = 1
-
-
-def rejected(error: ApiError) -> ConsumerGroupHeartbeatResponse:
-    """Returns the response for a rejected request."""
-    return error_response(ConsumerGroupHeartbeatResponse, error)
 
 
 def validate(request: ConsumerGroupHeartbeatRequest, api_version: int, settings: BrokerSettings) -> None:

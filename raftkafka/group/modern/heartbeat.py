@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.runtime import Committed
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.group_table import GroupTable, heartbeat_key
@@ -17,18 +16,6 @@ from raftkafka.group.modern.pacing import Intervals
 
 RETRY_MS = 1_000
 """The delay before the removal of an expired member is retried after a failed append."""
-
-R = TypeVar("R")
-
-
-def error_response(response_type: Callable[..., R], error: ApiError) -> R:
-    """Returns the response for a rejected request."""
-    return response_type(error_code=client_error(error), error_message=error.message or None)
-
-
-def respond_on_commit(response: R, done: Callable[[R], None]) -> Committed:
-    """Returns a commit callback that sends the response, or an error response of the same type if the commit fails."""
-    return lambda error, _: done(response if error is None else error_response(type(response), error))
 
 
 def require_not_blank(**fields: str | None) -> None:

@@ -15,6 +15,7 @@ import attrs
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.scheduler import CooperativeTask, for_each
+from raftkafka.coordinator.errors import respond_on_commit
 from raftkafka.coordinator.runtime import Committed
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.context import RequestContext
@@ -22,14 +23,12 @@ from raftkafka.group.group_table import US_PER_TIMER, GroupTable, heartbeat_key
 from raftkafka.group.modern.changes import MemberChange, heartbeat_assignment
 from raftkafka.group.modern.heartbeat import (
     adopt_pacing,
-    error_response,
     expire_member,
     fenced_epoch,
     next_interval_ms,
     require_member,
     require_not_blank,
     require_room,
-    respond_on_commit,
     write_draft,
 )
 from raftkafka.group.modern.values import JOIN_EPOCH, LEAVE_EPOCH
@@ -50,11 +49,6 @@ from raftkafka.protocol.messages.share_group_heartbeat import ShareGroupHeartbea
 HeartbeatDone = Callable[[ShareGroupHeartbeatResponse], None]
 
 MAX_MEMBER_ID_LENGTH = 36
-
-
-def rejected(error: ApiError) -> ShareGroupHeartbeatResponse:
-    """Returns the response for a rejected request."""
-    return error_response(ShareGroupHeartbeatResponse, error)
 
 
 def validate(request: ShareGroupHeartbeatRequest) -> None:

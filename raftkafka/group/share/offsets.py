@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_TOPIC_ID, PartitionKey, TopicId
-from raftkafka.coordinator.errors import client_error
+from raftkafka.coordinator.errors import error_response, respond_on_commit
 from raftkafka.coordinator.share_states import NO_START_OFFSET, ShareStateRequest, ShareStateResult, StateApi
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.group_table import GroupTable
@@ -79,7 +79,7 @@ def describe(
         table.fetch_end_offsets(list(results), lambda end_offsets: item(results, end_offsets))
 
     def failed(error: ApiError) -> None:
-        done(DescribeShareGroupOffsetsResponseGroup(group_id=group_id, error_code=client_error(error), error_message=error.message or None))
+        done(error_response(DescribeShareGroupOffsetsResponseGroup, error, group_id=group_id))
 
     if keys:
         table.send_state_requests(StateApi.SUMMARIZE, group_id, dict.fromkeys(keys, ShareStateRequest()), summarized, failed)
@@ -133,10 +133,7 @@ def alter(
     response.responses.sort(key=lambda item: item.topic_id != NO_TOPIC_ID)  # Kafka lists unknown topics first
 
     def initialized(error: ApiError | None) -> None:
-        if error is None:
-            done(response)
-        else:
-            done(AlterShareGroupOffsetsResponse(error_code=client_error(error), error_message=error.message or None))
+        done(response if error is None else error_response(AlterShareGroupOffsetsResponse, error))
 
     if start_offsets:
         partition_states.initialize(table, group, start_offsets, initialized, instant, replaces_state=True)
@@ -165,13 +162,7 @@ def delete(
             result.error_message = _UNKNOWN_PARTITION_MESSAGE if topic_id is None else "There is no offset information to delete."
     response.responses.sort(key=lambda result: result.error_code != ErrorCode.NONE)  # Kafka lists errors last
 
-    def deleted(error: ApiError | None, _: Instant) -> None:
-        if error is None:
-            done(response)
-        else:
-            done(DeleteShareGroupOffsetsResponse(error_code=client_error(error), error_message=error.message or None))
-
-    partition_states.delete(table, group, topic_ids, deleted, instant)
+    partition_states.delete(table, group, topic_ids, respond_on_commit(response, done), instant)
 
 
 def _require_empty(group: ShareGroup) -> None:

@@ -5,11 +5,13 @@ Invariant: the format is Kafka's (record batch v2, uncompressed), so that Apache
 
 from __future__ import annotations
 
+import struct
 from collections.abc import Iterable, Iterator
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 from raftkafka.base.disk import Buffer
-from raftkafka.base.errors import CorruptRecord
+from raftkafka.base.errors import CorruptRecord, DecodeError
+from raftkafka.protocol.framing import read_message, write_message
 from raftkafka.storage.batches.compression import Compression, decompress
 from raftkafka.storage.record_batch import (
     HEADER_SIZE,
@@ -33,6 +35,8 @@ MAX_BATCH_BYTES = 512 << 10
 MAX_VARINT_BITS = 28
 
 KeyValue = tuple[bytes, bytes | None]
+_KEY_TYPE = struct.Struct(">h")
+K = TypeVar("K")
 
 
 class CoordinatorRecord(NamedTuple):
@@ -74,6 +78,24 @@ class TransactionEnd(NamedTuple):
 
 
 LogEntry = LogRecord | TransactionEnd
+
+
+def encode_key(key_type: int, fields: object) -> bytes:
+    """Returns a record key: the record type, followed by the key message in version 0."""
+    return _KEY_TYPE.pack(key_type) + write_message(fields, 0)
+
+
+def type_of_key(key: bytes) -> int:
+    """Returns the record type at the start of a key. Raises `DecodeError` if the key is too short."""
+    if len(key) < _KEY_TYPE.size:
+        raise DecodeError(f"a record key of {len(key)} bytes is too short to contain a record type")
+    key_type: int = _KEY_TYPE.unpack_from(key)[0]
+    return key_type
+
+
+def decode_key(key_class: type[K], key: bytes) -> K:
+    """Returns the key message that follows the record type. Raises `DecodeError`."""
+    return read_message(key_class, 0, key, _KEY_TYPE.size)[0]
 
 
 class EncodedRecords:

@@ -13,10 +13,9 @@ import struct
 
 import attrs
 
-from raftkafka.base.errors import DecodeError
 from raftkafka.base.ids import NO_TOPIC_ID, TopicId, TopicPartition
-from raftkafka.coordinator.records import CoordinatorRecord
-from raftkafka.protocol.framing import read_message, read_versioned, write_message, write_versioned
+from raftkafka.coordinator.records import CoordinatorRecord, decode_key, encode_key, type_of_key
+from raftkafka.protocol.framing import read_versioned, write_versioned
 from raftkafka.protocol.messages import coordinator_records as schemas
 
 _TYPE = struct.Struct(">h")
@@ -97,7 +96,7 @@ class OffsetChange:
 
 def group_record(group_id: str, metadata: GroupMetadata | None) -> CoordinatorRecord:
     """Returns the record that sets a group's metadata, or a tombstone if `metadata` is None."""
-    key = _TYPE.pack(_GROUP_METADATA_TYPE) + write_message(schemas.GroupMetadataKey(group=group_id), 0)
+    key = encode_key(_GROUP_METADATA_TYPE, schemas.GroupMetadataKey(group=group_id))
     if metadata is None:
         return CoordinatorRecord(key, None, (group_id, None))
     value = schemas.GroupMetadataValue(
@@ -125,7 +124,7 @@ def group_record(group_id: str, metadata: GroupMetadata | None) -> CoordinatorRe
 
 def offset_record(group_id: str, topic: str, partition: int, committed: CommittedOffset | None) -> CoordinatorRecord:
     """Returns the record that commits an offset, or a tombstone if `committed` is None."""
-    key = _TYPE.pack(_OFFSET_COMMIT_TYPE) + write_message(schemas.OffsetCommitKey(group=group_id, topic=topic, partition=partition), 0)
+    key = encode_key(_OFFSET_COMMIT_TYPE, schemas.OffsetCommitKey(group=group_id, topic=topic, partition=partition))
     if committed is None:
         return CoordinatorRecord(key, None)
     return CoordinatorRecord(key, encode_offset(committed))
@@ -179,14 +178,14 @@ def decode_change(key: bytes, value: bytes | None) -> GroupChange | OffsetChange
 
 def is_offset_key(key: bytes) -> bool:
     """Returns whether the key is that of an offset record. Raises `DecodeError` if it is too short to have a type."""
-    return _type_of(key) in _OFFSET_COMMIT_TYPES
+    return type_of_key(key) in _OFFSET_COMMIT_TYPES
 
 
 def read_offset(key: bytes, value: bytes | None) -> tuple[str, TopicPartition, bytes | None]:
     """Returns the group id, the partition and the value of an offset record. `decode_offset` reads the value. Raises `DecodeError`."""
-    offset_key, _ = read_message(schemas.OffsetCommitKey, 0, key, _TYPE.size)
+    offset_key = decode_key(schemas.OffsetCommitKey, key)
     partition = TopicPartition(offset_key.topic, offset_key.partition)
-    if value is not None and _type_of(key) == _LEGACY_OFFSET_COMMIT_TYPE:
+    if value is not None and type_of_key(key) == _LEGACY_OFFSET_COMMIT_TYPE:
         old, _ = read_versioned(schemas.LegacyOffsetCommitValue, value)
         value = encode_offset(CommittedOffset(offset=old.offset, metadata=old.metadata, commit_timestamp_ms=old.commit_timestamp))
     elif value is not None and not is_plain_offset(value):
@@ -196,28 +195,19 @@ def read_offset(key: bytes, value: bytes | None) -> tuple[str, TopicPartition, b
 
 def read_group_key(key: bytes) -> str | None:
     """Returns the group id of a group metadata record, or None for any other type. Raises `DecodeError`."""
-    if _type_of(key) != _GROUP_METADATA_TYPE:
+    if type_of_key(key) != _GROUP_METADATA_TYPE:
         return None
-    group_key, _ = read_message(schemas.GroupMetadataKey, 0, key, _TYPE.size)
-    group_id: str = group_key.group
-    return group_id
+    return decode_key(schemas.GroupMetadataKey, key).group
 
 
 def is_consumer_group_key(key: bytes) -> bool:
     """Returns whether the key is that of a consumer group record. Raises `DecodeError` if it is too short to have a type."""
-    return _type_of(key) in CONSUMER_GROUP_TYPES
+    return type_of_key(key) in CONSUMER_GROUP_TYPES
 
 
 def is_share_group_key(key: bytes) -> bool:
     """Returns whether the key is that of a share group record. Raises `DecodeError` if it is too short to have a type."""
-    return _type_of(key) in SHARE_GROUP_TYPES
-
-
-def _type_of(key: bytes) -> int:
-    if len(key) < _TYPE.size:
-        raise DecodeError(f"a record key of {len(key)} bytes is too short to contain a record type")
-    key_type: int = _TYPE.unpack_from(key)[0]
-    return key_type
+    return type_of_key(key) in SHARE_GROUP_TYPES
 
 
 def decode_group(data: bytes) -> GroupMetadata:

@@ -6,18 +6,15 @@ write only full snapshots (type 0), because the topic is compacted. Kafka's incr
 
 from __future__ import annotations
 
-import struct
-
 import attrs
 
 from raftkafka.base.errors import DecodeError
 from raftkafka.base.ids import PartitionKey, TopicId
-from raftkafka.coordinator.records import CoordinatorRecord
+from raftkafka.coordinator.records import CoordinatorRecord, decode_key, encode_key, type_of_key
 from raftkafka.coordinator.share_states import NO_START_OFFSET, DeliveryState, ShareKey, StateBatch
-from raftkafka.protocol.framing import read_message, read_versioned, write_message, write_versioned
+from raftkafka.protocol.framing import read_versioned, write_versioned
 from raftkafka.protocol.messages import share_state_records as schemas
 
-_TYPE = struct.Struct(">h")
 _SNAPSHOT_TYPE = 0
 
 
@@ -40,7 +37,7 @@ def state_record(key: ShareKey, state: ShareState | None) -> CoordinatorRecord:
     """Returns the record that sets the state of a share-partition, or a tombstone if `state` is None."""
     (topic_id, partition) = key.partition
     schema = schemas.ShareSnapshotKey(group_id=key.group_id, topic_id=topic_id, partition=partition)
-    encoded = _TYPE.pack(_SNAPSHOT_TYPE) + write_message(schema, 0)
+    encoded = encode_key(_SNAPSHOT_TYPE, schema)
     if state is None:
         return CoordinatorRecord(encoded, None)
     value = schemas.ShareSnapshotValue(
@@ -63,11 +60,9 @@ def state_record(key: ShareKey, state: ShareState | None) -> CoordinatorRecord:
 
 def read_key(key: bytes) -> ShareKey | None:
     """Returns the share-partition of a snapshot record, or None for any other type. Raises `DecodeError`."""
-    if len(key) < _TYPE.size:
-        raise DecodeError(f"a record key of {len(key)} bytes is too short to contain a record type")
-    if _TYPE.unpack_from(key)[0] != _SNAPSHOT_TYPE:
+    if type_of_key(key) != _SNAPSHOT_TYPE:
         return None
-    read, _ = read_message(schemas.ShareSnapshotKey, 0, key, _TYPE.size)
+    read = decode_key(schemas.ShareSnapshotKey, key)
     return ShareKey(read.group_id, PartitionKey(TopicId(bytes(read.topic_id)), read.partition))
 
 

@@ -7,23 +7,21 @@ is 0.
 
 from __future__ import annotations
 
-import struct
 from collections.abc import Mapping
 
 from raftkafka.base.errors import DecodeError
 from raftkafka.base.ids import TopicPartition, partitions_by_topic
-from raftkafka.coordinator.records import CoordinatorRecord
-from raftkafka.protocol.framing import read_message, read_versioned, write_message, write_versioned
+from raftkafka.coordinator.records import CoordinatorRecord, decode_key, encode_key, type_of_key
+from raftkafka.protocol.framing import read_versioned, write_versioned
 from raftkafka.protocol.messages import transaction_records as schemas
 from raftkafka.transaction.values import NO_PRODUCER_ID, Transaction, TransactionStatus
 
-_TYPE = struct.Struct(">h")
 _KEY_TYPE = 0
 
 
 def transaction_record(transactional_id: str, transaction: Transaction | None, *, cluster_version: int) -> CoordinatorRecord:
     """Returns the record that sets the state of a transactional id, or a tombstone if `transaction` is None."""
-    key = _TYPE.pack(_KEY_TYPE) + write_message(schemas.TransactionLogKey(transactional_id=transactional_id), 0)
+    key = encode_key(_KEY_TYPE, schemas.TransactionLogKey(transactional_id=transactional_id))
     return CoordinatorRecord(key, None if transaction is None else encode_transaction(transaction, cluster_version=cluster_version))
 
 
@@ -47,13 +45,9 @@ def encode_transaction(transaction: Transaction, *, cluster_version: int) -> byt
 
 def read_key(key: bytes) -> str | None:
     """Returns the transactional id of a record, or None for another record type. Raises `DecodeError`."""
-    if len(key) < _TYPE.size:
-        raise DecodeError(f"a record key of {len(key)} bytes is too short to contain a record type")
-    if _TYPE.unpack_from(key)[0] != _KEY_TYPE:
+    if type_of_key(key) != _KEY_TYPE:
         return None
-    read, _ = read_message(schemas.TransactionLogKey, 0, key, _TYPE.size)
-    transactional_id: str = read.transactional_id
-    return transactional_id
+    return decode_key(schemas.TransactionLogKey, key).transactional_id
 
 
 def decode_transaction(value: bytes) -> Transaction:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import struct
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
 from itertools import chain
@@ -11,12 +10,10 @@ from typing import Any, Generic, TypeVar
 import attrs
 
 from raftkafka.base.ids import PartitionKey, TopicId, partition_keys
-from raftkafka.coordinator.records import CoordinatorRecord
+from raftkafka.coordinator.records import CoordinatorRecord, decode_key, encode_key, type_of_key
 from raftkafka.group.modern.values import Partitions
-from raftkafka.protocol.framing import read_message, read_versioned, write_message, write_versioned
+from raftkafka.protocol.framing import read_versioned, write_versioned
 from raftkafka.protocol.messages.consumer_group_heartbeat import Assignment, TopicPartitions
-
-_TYPE = struct.Struct(">h")
 
 M = TypeVar("M")
 C = TypeVar("C")
@@ -67,14 +64,13 @@ def put_or_remove(entries: dict[str, M], key: str, value: M | None) -> None:
 
 def encode_change(group_id: str, change: object, key_type: int, key: object, value: object | None) -> CoordinatorRecord:
     """Returns the record for a change, given its key and value messages."""
-    encoded_key = _TYPE.pack(key_type) + write_message(key, 0)
-    return CoordinatorRecord(encoded_key, None if value is None else write_versioned(value, 0), (group_id, change))
+    return CoordinatorRecord(encode_key(key_type, key), None if value is None else write_versioned(value, 0), (group_id, change))
 
 
 def decode_change(decoders: Decoders[C], key: bytes, value: bytes | None) -> tuple[str, C]:
     """Returns the group id and the change of a record whose type is in `decoders`. Raises `DecodeError`."""
-    key_class, value_class, change = decoders[_TYPE.unpack_from(key)[0]]
-    read_key, _ = read_message(key_class, 0, key, _TYPE.size)
+    key_class, value_class, change = decoders[type_of_key(key)]
+    read_key = decode_key(key_class, key)
     read_value = None if value is None else read_versioned(value_class, value)[0]
     return read_key.group_id, change(read_key, read_value)
 

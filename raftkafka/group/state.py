@@ -99,10 +99,8 @@ class GroupState:
             changed = read_group_key(record.key)
             if changed is not None:
                 self._put_group(changed, None if record.value is None else decode_group(record.value))
-            elif is_consumer_group_key(record.key):
-                self._change_consumer_group(*_read_consumer_group_change(record.key, record.value), is_tombstone=record.value is None)
-            elif is_share_group_key(record.key):
-                self._change_share_group(*_read_share_group_change(record.key, record.value), is_tombstone=record.value is None)
+            else:
+                self._replay_change(record.key, record.value)
         except DecodeError:
             self.unreadable_count += 1
 
@@ -221,10 +219,7 @@ class GroupState:
         for key in list(self._unread_changes):
             value = self._unread_changes.pop(key)
             try:
-                if is_consumer_group_key(key):
-                    self._change_consumer_group(*_read_consumer_group_change(key, value), is_tombstone=False)
-                else:
-                    self._change_share_group(*_read_share_group_change(key, value), is_tombstone=False)
+                self._replay_change(key, value)
             except DecodeError:
                 self.unreadable_count += 1
             spent_us += READ_CHANGE_US + len(value) // READ_BYTES_PER_US
@@ -249,12 +244,25 @@ class GroupState:
             _, offsets = self._offsets.popitem()
             yield 1 + len(offsets) // FORGOTTEN_PER_US
 
+    def _replay_change(self, key: bytes, value: bytes | None) -> None:
+        """Applies a record of a consumer group or a share group, and ignores any other type. Raises `DecodeError`."""
+        if is_consumer_group_key(key):
+            from raftkafka.group.consumer.changes import decode as decode_consumer_change  # deferred to shorten startup
+
+            self._change_consumer_group(*decode_consumer_change(key, value), is_tombstone=value is None)
+        elif is_share_group_key(key):
+            from raftkafka.group.share.changes import decode as decode_share_change  # deferred to shorten startup
+
+            self._change_share_group(*decode_share_change(key, value), is_tombstone=value is None)
+
     def _change_consumer_group(self, group_id: str, change: ConsumerGroupChange, *, is_tombstone: bool) -> None:
         group = self.consumers.get(group_id)
         if group is None:
             if is_tombstone:
                 return
-            group = self.consumers[group_id] = _new_consumer_group(group_id)
+            from raftkafka.group.consumer.consumer_group import ConsumerGroup  # deferred to shorten startup
+
+            group = self.consumers[group_id] = ConsumerGroup(group_id)
             self.groups.setdefault(group_id, None)
         if not group.apply(change):
             del self.consumers[group_id]
@@ -265,7 +273,9 @@ class GroupState:
         if group is None:
             if is_tombstone:
                 return
-            group = self.shares[group_id] = _new_share_group(group_id)
+            from raftkafka.group.share.share_group import ShareGroup  # deferred to shorten startup
+
+            group = self.shares[group_id] = ShareGroup(group_id)
         if not group.apply(change):
             del self.shares[group_id]
 
@@ -343,33 +353,6 @@ class GroupState:
             committed = self.committed_offset(group_id, partition)
             if committed is not None:
                 yield partition, committed
-
-
-# The imports below are deferred to shorten startup.
-
-
-def _read_consumer_group_change(key: bytes, value: bytes | None) -> tuple[str, ConsumerGroupChange]:
-    from raftkafka.group.consumer import changes
-
-    return changes.decode(key, value)
-
-
-def _new_consumer_group(group_id: str) -> ConsumerGroup:
-    from raftkafka.group.consumer.consumer_group import ConsumerGroup
-
-    return ConsumerGroup(group_id)
-
-
-def _read_share_group_change(key: bytes, value: bytes | None) -> tuple[str, ShareGroupChange]:
-    from raftkafka.group.share import changes
-
-    return changes.decode(key, value)
-
-
-def _new_share_group(group_id: str) -> ShareGroup:
-    from raftkafka.group.share.share_group import ShareGroup
-
-    return ShareGroup(group_id)
 
 
 def _read(value: bytes | None) -> CommittedOffset | None:

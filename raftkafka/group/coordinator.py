@@ -28,7 +28,7 @@ from raftkafka.coordinator.timers import Instant
 from raftkafka.coordinator.verification import SendVerification, VerificationGuard, VerificationRequest, invalidate_guard
 from raftkafka.group import commits, joining, leaving, overview, removal, syncing, transactional_commits
 from raftkafka.group.context import RequestContext, TopicResolver
-from raftkafka.group.group_table import FetchEndOffsets, GroupTable, ShareSupport, StateResultsCallback
+from raftkafka.group.group_table import FetchEndOffsets, GroupTable, StateResultsCallback
 from raftkafka.group.heartbeat_scheduler import HeartbeatScheduler
 from raftkafka.group.shard import GroupShard
 from raftkafka.protocol.messages.alter_share_group_offsets import AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse
@@ -106,7 +106,6 @@ class GroupCoordinator(Coordinator[GroupShard]):
         `session_expired` whether parked requests should stop waiting. See `coordinator.runtime`.
         """
         heartbeat_scheduler = HeartbeatScheduler()
-        share = ShareSupport(send_state_requests=self._send_state_requests, fetch_end_offsets=self._fetch_end_offsets)
 
         def open_shard(handle: ShardHandle) -> GroupShard:
             table = GroupTable(
@@ -116,9 +115,10 @@ class GroupCoordinator(Coordinator[GroupShard]):
                 topics=topics,
                 heartbeat_scheduler=heartbeat_scheduler,
                 rng=rng,
-                share=share,
+                send_state_requests=self._send_state_requests,
+                fetch_end_offsets=self._fetch_end_offsets,
             )
-            return GroupShard(handle, table)
+            return GroupShard(table)
 
         self._runtime = CoordinatorRuntime(
             topic=OFFSETS_TOPIC,

@@ -13,8 +13,6 @@ import uuid
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-import attrs
-
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import PartitionKey
 from raftkafka.base.scheduler import for_each
@@ -48,14 +46,6 @@ FetchEndOffsets = Callable[[Sequence[PartitionKey], Callable[[Mapping[PartitionK
 """Requests end offsets from the partition leaders. Partitions whose end offset is unavailable are omitted from the result."""
 
 
-@attrs.frozen(kw_only=True)
-class ShareSupport:
-    """The dependencies that only share groups need."""
-
-    send_state_requests: SendGroupStateRequests
-    fetch_end_offsets: FetchEndOffsets
-
-
 US_PER_TIMER, US_PER_RESPONSE = 5, 30
 """The estimated CPU time, in microseconds, to start a session timer and to send one response."""
 
@@ -72,13 +62,18 @@ class GroupTable:
         topics: TopicResolver,
         heartbeat_scheduler: HeartbeatScheduler,
         rng: random.Random,
-        share: ShareSupport,
+        send_state_requests: SendGroupStateRequests,
+        fetch_end_offsets: FetchEndOffsets,
     ) -> None:
         self.state = GroupState()
+        self.consumers = self.state.consumers
+        """The consumer groups, by id."""
+        self.shares = self.state.shares
+        """The share groups, by id."""
         self.group_config = group_config
         """Returns the current configs of a group, given its id."""
-        self.send_state_requests = share.send_state_requests
-        self.fetch_end_offsets = share.fetch_end_offsets
+        self.send_state_requests = send_state_requests
+        self.fetch_end_offsets = fetch_end_offsets
         self.topics = topics
         self.classic_groups: dict[str, ClassicGroup] = {}
         self.upgrades: dict[str, Upgrade] = {}
@@ -105,16 +100,6 @@ class GroupTable:
     def share_intervals(self, group_id: str) -> Intervals:
         config = self.group_config(group_id)
         return Intervals(config.share_heartbeat_interval_ms, config.share_assignment_interval_ms, self.settings.like_kafka)
-
-    @property
-    def consumers(self) -> dict[str, ConsumerGroup]:
-        """The consumer groups, by id."""
-        return self.state.consumers
-
-    @property
-    def shares(self) -> dict[str, ShareGroup]:
-        """The share groups, by id."""
-        return self.state.shares
 
     def find(self, group_id: str) -> ClassicGroup | None:
         """Returns the classic group with this id, or None. The group is kept in memory from now on.

@@ -119,7 +119,7 @@ def _is_set(table: GroupTable, group_id: str, partition: TopicPartition) -> bool
     return table.state.offset(group_id, partition) is not None or partition in table.state.staged.partitions(group_id)
 
 
-def remove_offsets_of_topics(table: GroupTable, topics: Mapping[str, TopicId], now: Callable[[], Instant]) -> CooperativeTask:
+def remove_offsets_of_topics(table: GroupTable, topics: Mapping[str, TopicId]) -> CooperativeTask:
     """Removes the offsets of deleted topics. Offsets of a newer topic with the same name are kept."""
 
     def is_gone(group: AnyGroup, partition: TopicPartition) -> bool:
@@ -128,25 +128,24 @@ def remove_offsets_of_topics(table: GroupTable, topics: Mapping[str, TopicId], n
         committed = table.state.offset(group.group_id, partition)
         return committed is None or committed.topic_id in (topics[partition.topic], NO_TOPIC_ID)
 
-    return _remove(table, is_gone, "offsets-removed-with-topics", now)
+    return _remove(table, is_gone, "offsets-removed-with-topics")
 
 
-def expire(table: GroupTable, now: Callable[[], Instant]) -> CooperativeTask:
+def expire(table: GroupTable) -> CooperativeTask:
     """Removes the offsets and the empty groups whose retention has ended."""
 
     def is_expired(group: AnyGroup, partition: TopicPartition) -> bool:
         committed = table.state.offset(group.group_id, partition)
         is_staged = partition in table.state.staged.partitions(group.group_id)
-        return committed is not None and not is_staged and _is_expired(table, group, partition.topic, committed, now())
+        return committed is not None and not is_staged and _is_expired(table, group, partition.topic, committed, table.now())
 
-    return _remove(table, is_expired, "offsets-expired", now, empty_groups=True)
+    return _remove(table, is_expired, "offsets-expired", empty_groups=True)
 
 
 def _remove(
     table: GroupTable,
     is_due: Callable[[AnyGroup, TopicPartition], bool],
     kind: str,
-    now: Callable[[], Instant],
     *,
     empty_groups: bool = False,
 ) -> CooperativeTask:
@@ -164,7 +163,7 @@ def _remove(
                 records.setdefault(group_id, []).append(offset_record(group_id, partition.topic, partition.partition, None))
             spent_us += US_PER_OFFSET
             if spent_us >= STEP_US // 2 and index < len(partitions):
-                count += _write_in_background(table, records, now())
+                count += _write_in_background(table, records, table.now())
                 records = {}
                 yield spent_us
                 spent_us = 0
@@ -174,11 +173,11 @@ def _remove(
             records.setdefault(group_id, []).extend(table.removal_of(group_id))
         spent_us += US_PER_GROUP
         if spent_us >= STEP_US // 2:
-            count += _write_in_background(table, records, now())
+            count += _write_in_background(table, records, table.now())
             records = {}
             yield spent_us
             spent_us = 0
-    count += _write_in_background(table, records, now())
+    count += _write_in_background(table, records, table.now())
     if count:
         table.observe(kind, tombstones=count)
 

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicId
 from raftkafka.base.scheduler import CooperativeTask
-from raftkafka.coordinator.records import KeyValue, LogEntry
-from raftkafka.coordinator.runtime import ShardHandle
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.classic_group import ClassicGroupState, SendResponse
 from raftkafka.group.group_table import GroupTable
@@ -26,22 +24,13 @@ US_PER_GROUP, US_PER_RESTORED_MEMBER = 20, 2
 class GroupShard:
     """Implements `coordinator.runtime.Shard`. Group operations act on its `table`."""
 
-    def __init__(self, handle: ShardHandle, table: GroupTable) -> None:
-        self._handle = handle
+    def __init__(self, table: GroupTable) -> None:
         self.table = table
-        self.replay = self.table.state.replay
-
-    def load(self, records: Sequence[KeyValue]) -> None:
-        """See `GroupState.load`."""
-        self.table.state.load(records)
-
-    def load_transactional(self, entries: Sequence[LogEntry]) -> None:
-        """See `GroupState.load_transactional`."""
-        self.table.state.load_transactional(entries)
-
-    def committed(self, high_watermark: int) -> None:
-        """See `GroupState.committed`."""
-        self.table.state.committed(high_watermark)
+        self.load = table.state.load
+        self.load_transactional = table.state.load_transactional
+        self.replay = table.state.replay
+        self.committed = table.state.committed
+        self.free_memory = table.state.free_memory
 
     def begin(self, instant: Instant) -> CooperativeTask:
         """Gives every member a full session timeout, and rebalances each classic group that exceeds the maximum size."""
@@ -91,17 +80,13 @@ class GroupShard:
         self.table.upgrades.clear()
         self.table.guards.clear()
 
-    def free_memory(self) -> CooperativeTask:
-        """See `GroupState.free_memory`."""
-        return self.table.state.free_memory()
-
     def remove_offsets_of_topics(self, topics: Mapping[str, TopicId]) -> None:
         """Starts a background task that removes the offsets of deleted topics."""
-        self.table.run_task(remove_offsets_of_topics(self.table, topics, self._handle.now))
+        self.table.run_task(remove_offsets_of_topics(self.table, topics))
 
     def _schedule_expiry(self, instant: Instant) -> None:
         def run(later: Instant) -> None:
-            self.table.run_task(expire(self.table, self._handle.now))
+            self.table.run_task(expire(self.table))
             self._schedule_expiry(later)
 
         self.table.timers.schedule(

@@ -44,6 +44,7 @@ class ShareShard:
 
     def __init__(self, handle: ShardHandle) -> None:
         self.state = ShareStates()
+        self.run_task = handle.run_task
         self._handle = handle
 
     def load(self, records: Sequence[KeyValue]) -> None:
@@ -105,10 +106,6 @@ class ShareShard:
                 with contextlib.suppress(ApiError):  # the state then remains, but is never requested again
                     self._handle.append([state_record(key, None)], ignore_result, self._handle.now())
             yield US_PER_STATE
-
-    def run_task(self, work: CooperativeTask) -> None:
-        """Runs a background task for as long as the shard is active."""
-        self._handle.run_task(work)
 
 
 class ShareCoordinator(Coordinator[ShareShard]):

@@ -285,7 +285,7 @@ class ShareLeader:
                     raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "The partition leader has changed in the meantime. Fetch again.")
                 if led.is_ready:
                     led.follow_log_start(readable.start_offset, instant)
-                led.acknowledge(session.member_id, batches, _bind_key(key, count_and_notify), instant)
+                led.acknowledge(session.member_id, batches, partial(count_and_notify, key), instant)
                 for first_offset, end_offset, types in batches:
                     self.counts.records.update(types if len(types) > 1 else {types[0]: end_offset - first_offset})
             except ApiError as error:
@@ -521,9 +521,3 @@ def _by_topic(results: dict[PartitionKey, Any]) -> dict[TopicId, list[Any]]:
     for key, result in results.items():
         topics.setdefault(key.topic_id, []).append(result)
     return topics
-
-
-def _bind_key(
-    key: PartitionKey, on_acknowledged: Callable[[PartitionKey, ApiError | None, Instant], None]
-) -> Callable[[ApiError | None, Instant], None]:
-    return lambda error, instant: on_acknowledged(key, error, instant)

@@ -34,7 +34,16 @@ from raftkafka.protocol.messages.write_txn_markers import WriteTxnMarkersRespons
 from raftkafka.transaction import overview
 from raftkafka.transaction.markers import MarkerBatch, MarkerQueue, PendingCompletion
 from raftkafka.transaction.shard import TransactionShard
-from raftkafka.transaction.transitions import Decision, NeedsProducerId, decide_add, decide_end, decide_fence, decide_init, verify
+from raftkafka.transaction.transitions import (
+    NO_PRODUCER_ID_AND_EPOCH,
+    Decision,
+    NeedsProducerId,
+    decide_add,
+    decide_end,
+    decide_fence,
+    decide_init,
+    verify,
+)
 from raftkafka.transaction.values import NO_PRODUCER_EPOCH, NO_PRODUCER_ID, TRANSACTION_VERSION_2, Producer, Transaction
 
 COMMIT_TIMEOUT_MS = 5_000
@@ -333,12 +342,11 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
                 unsafe_accept_old_epoch=self._settings.unsafe_skips(Rule.REJECT_STALE_END_TXN),
             )
 
-        no_producer = Producer(NO_PRODUCER_ID, NO_PRODUCER_EPOCH)
         self._submit(
             transactional_id,
             decide,
             lambda decision: done(ErrorCode.NONE, decision.producer),
-            lambda code: done(code, no_producer),
+            lambda code: done(code, NO_PRODUCER_ID_AND_EPOCH),
             Instant(now_ms, wall_ms),
         )
 

@@ -5,10 +5,10 @@ Sources: KIP-664 (finding hanging transactions), KIP-994 (the duration filter).
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.base.ids import TopicPartition
+from raftkafka.base.ids import TopicPartition, partitions_by_topic
 from raftkafka.base.patterns import compiled_pattern
 from raftkafka.protocol.messages import describe_transactions as described
 from raftkafka.protocol.messages.list_transactions import ListTransactionsRequest, TransactionState
@@ -25,7 +25,7 @@ def describe(
     """Describes a transaction. While its markers are being written, only the partitions that still lack one are listed."""
     if transaction is None:
         raise ApiError(ErrorCode.TRANSACTIONAL_ID_NOT_FOUND)
-    is_ending = transaction.status.is_prepared and remaining is not None
+    partitions = remaining if transaction.status.is_prepared and remaining is not None else transaction.partitions
     return described.TransactionState(
         transactional_id=transactional_id,
         transaction_state=transaction.status.display_name,
@@ -33,20 +33,13 @@ def describe(
         transaction_start_time_ms=transaction.start_ms,
         producer_id=transaction.producer_id,
         producer_epoch=transaction.producer_epoch,
-        topics=_topics(remaining if is_ending and remaining is not None else transaction.partitions),
+        topics=[described.TopicData(topic=topic, partitions=indexes) for topic, indexes in partitions_by_topic(partitions).items()],
     )
 
 
 def error_result(transactional_id: str, code: ErrorCode) -> described.TransactionState:
     """Returns the error result for a transactional id."""
     return described.TransactionState(error_code=code, transactional_id=transactional_id)
-
-
-def _topics(partitions: Iterable[TopicPartition]) -> list[described.TopicData]:
-    topics: dict[str, described.TopicData] = {}
-    for partition in partitions:
-        topics.setdefault(partition.topic, described.TopicData(topic=partition.topic)).partitions.append(partition.partition)
-    return list(topics.values())
 
 
 class ListFilters:

@@ -64,17 +64,12 @@ class ConsumerGroup:
 
     def copy(self) -> ConsumerGroup:
         """Returns a copy that can be changed without affecting this group."""
-        copy = ConsumerGroup(
-            group_id=self.group_id,
-            epoch=self.epoch,
-            metadata_hash=self.metadata_hash,
-            target_epoch=self.target_epoch,
-            assigned_ms=self.assigned_ms,
+        copy = attrs.evolve(
+            self,
             members=dict(self.members),
             targets=dict(self.targets),
             current_assignments=dict(self.current_assignments),
             regexes=dict(self.regexes),
-            pacing=self.pacing,
         )
         copy._owners = self.owners
         copy._static_members = self._static_members

@@ -15,6 +15,7 @@ from raftkafka.base.ids import PartitionKey
 from raftkafka.base.rules import Rule
 from raftkafka.group.consumer.consumer_group import ConsumerGroup
 from raftkafka.group.group_table import GroupTable
+from raftkafka.group.modern.heartbeat import require_member
 
 _FIRST_VERSION_FOR_MEMBERS = 9
 
@@ -33,9 +34,8 @@ def validate_commit(
         return
     if epoch < 0 and group.is_empty:
         return
-    member = group.members.get(member_id)
-    if member is None:
-        raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"Member {member_id} is not a member of group {group.group_id}.")
+    require_member(group, member_id)
+    member = group.members[member_id]
     if member.classic is None and api_version < _FIRST_VERSION_FOR_MEMBERS:
         raise ApiError(
             ErrorCode.UNSUPPORTED_VERSION, "OffsetCommit version 9 or above must be used by members using the consumer group protocol"

@@ -9,10 +9,15 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from raftkafka.base.errors import DecodeError
-from raftkafka.base.ids import PartitionKey
+from raftkafka.base.ids import PartitionKey, partition_keys
 from raftkafka.group.context import TopicResolver
 from raftkafka.protocol.framing import read_message, write_versioned
-from raftkafka.protocol.messages.consumer_protocol import AssignedTopicPartition, ConsumerProtocolAssignment, ConsumerProtocolSubscription
+from raftkafka.protocol.messages.consumer_protocol import (
+    AssignedTopicPartition,
+    ConsumerProtocolAssignment,
+    ConsumerProtocolSubscription,
+    OwnedTopicPartition,
+)
 
 CONSUMER_PROTOCOL_TYPE = "consumer"
 
@@ -43,6 +48,16 @@ def read_subscription(data: bytes) -> ConsumerProtocolSubscription:
 def read_assignment(data: bytes) -> ConsumerProtocolAssignment:
     """Parses the assignment that the group leader gave to a member. Raises `DecodeError`."""
     return read_message(ConsumerProtocolAssignment, _version_of(data), data, _VERSION_BYTES)[0]
+
+
+def keys_of(listed: Iterable[AssignedTopicPartition | OwnedTopicPartition], topics: TopicResolver) -> frozenset[PartitionKey]:
+    """Returns the partitions that a subscription or an assignment lists by topic name. Unknown topics are omitted."""
+    return frozenset(
+        partition
+        for topic in listed
+        if (topic_id := topics.id_of(topic.topic)) is not None
+        for partition in partition_keys(topic_id, topic.partitions)
+    )
 
 
 def write_assignment(partitions: Iterable[PartitionKey], topics: TopicResolver, subscription: bytes) -> bytes:

@@ -14,7 +14,7 @@ from collections.abc import Callable
 import attrs
 
 from raftkafka.base.errors import ApiError, DecodeError, ErrorCode
-from raftkafka.base.ids import PartitionKey, id_to_text, random_id
+from raftkafka.base.ids import id_to_text, random_id
 from raftkafka.coordinator.errors import client_error, respond_on_commit
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.consumer.consumer_group import ConsumerDraft, ConsumerGroup, ConsumerGroupState
@@ -24,12 +24,10 @@ from raftkafka.group.consumer.leaving import remove, require_identity
 from raftkafka.group.consumer.member_timers import start_rejoin_timer, start_session_timer, start_sync_timer
 from raftkafka.group.consumer.timer_keys import member_sync_key
 from raftkafka.group.consumer.values import ClassicProtocols, Member, MemberState
-from raftkafka.group.consumer_protocol import CONSUMER_PROTOCOL_TYPE, read_subscription, write_assignment
-from raftkafka.group.context import RequestContext, TopicResolver
+from raftkafka.group.consumer_protocol import CONSUMER_PROTOCOL_TYPE, keys_of, read_subscription, write_assignment
+from raftkafka.group.context import RequestContext
 from raftkafka.group.group_table import GroupTable
 from raftkafka.group.modern.heartbeat import require_room
-from raftkafka.group.modern.values import Partitions
-from raftkafka.protocol.messages.consumer_protocol import ConsumerProtocolSubscription
 from raftkafka.protocol.messages.heartbeat import HeartbeatRequest
 from raftkafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
 from raftkafka.protocol.messages.leave_group import MemberIdentity, MemberResponse
@@ -75,7 +73,7 @@ def join(
         rebalance_timeout_ms=request.rebalance_timeout_ms if context.api_version >= 1 else request.session_timeout_ms,
         classic=ClassicProtocols(session_timeout_ms=request.session_timeout_ms, protocols=protocols),
     )
-    current_assignment = update_member(table, draft, member_id, member, _owned(subscription, table.topics), instant)
+    current_assignment = update_member(table, draft, member_id, member, keys_of(subscription.owned_partitions, table.topics), instant)
     response = JoinGroupResponse(
         generation_id=current_assignment.epoch,
         protocol_type=CONSUMER_PROTOCOL_TYPE,
@@ -100,15 +98,6 @@ def _validate_join(table: GroupTable, group: ConsumerGroup, member_id: str, requ
     supported = [{name for name, _ in member.classic.protocols} for member in group.members.values() if member.classic is not None]
     if request.protocol_type != CONSUMER_PROTOCOL_TYPE or not {protocol.name for protocol in request.protocols}.intersection(*supported):
         raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
-
-
-def _owned(subscription: ConsumerProtocolSubscription, topics: TopicResolver) -> Partitions:
-    return frozenset(
-        PartitionKey(topic_id, partition)
-        for topic in subscription.owned_partitions
-        if (topic_id := topics.id_of(topic.topic)) is not None
-        for partition in topic.partitions
-    )
 
 
 def sync(

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 
 from raftkafka.base.errors import ApiError, DecodeError, ErrorCode
-from raftkafka.base.ids import PartitionKey, partition_keys
+from raftkafka.base.ids import PartitionKey
 from raftkafka.base.scheduler import CooperativeTask, for_each
 from raftkafka.coordinator.records import EncodedRecords
 from raftkafka.group.classic_group import ClassicGroup
@@ -13,12 +13,11 @@ from raftkafka.group.classic_group import Member as ClassicMember
 from raftkafka.group.consumer.changes import Change, CurrentAssignmentChange, encode
 from raftkafka.group.consumer.consumer_group import ConsumerGroup, removal_of_member
 from raftkafka.group.consumer.values import ClassicProtocols, CurrentAssignment, Member
-from raftkafka.group.consumer_protocol import read_assignment, read_subscription
+from raftkafka.group.consumer_protocol import keys_of, read_assignment, read_subscription
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.modern.changes import MemberChange, TargetChange
 from raftkafka.group.modern.values import Partitions
 from raftkafka.group.records import group_record
-from raftkafka.protocol.messages.consumer_protocol import AssignedTopicPartition, OwnedTopicPartition
 
 CLIENTS_ASSIGNORS = frozenset({"range", "roundrobin", "sticky", "cooperative-sticky"})
 """Client-side assignors whose user data can safely be dropped. librdkafka's sticky assignors store the previous assignment there."""
@@ -93,7 +92,7 @@ class Upgrade:
 
     def _changes(self, member: ClassicMember) -> Iterable[Change]:
         subscription = read_subscription(member.protocols[self._classic_group.protocol or next(iter(member.protocols))])
-        held = frozenset(_partitions_of(member, self._topics, self._classic_group.protocol))
+        held = _partitions_of(member, self._topics, self._classic_group.protocol)
         described = Member(
             instance_id=member.group_instance_id,
             rack_id=subscription.rack_id,
@@ -120,19 +119,11 @@ class Upgrade:
             taken |= held
 
 
-def _partitions_of(member: ClassicMember, topics: TopicResolver, assignor: str | None) -> list[PartitionKey]:
+def _partitions_of(member: ClassicMember, topics: TopicResolver, assignor: str | None) -> Partitions:
     """Returns the partitions of a classic member. While it waits for an assignment, these are the ones that it reports as owned."""
-    found: Sequence[AssignedTopicPartition | OwnedTopicPartition]
-    if member.assignment:
-        assignment = read_assignment(member.assignment)
-        if assignment.user_data and assignor not in CLIENTS_ASSIGNORS:
-            raise DecodeError("its custom assignor stores user data in assignments")
-        found = assignment.assigned_partitions
-    else:
-        found = read_subscription(next(iter(member.protocols.values()))).owned_partitions
-    return [
-        partition
-        for topic in found
-        if (topic_id := topics.id_of(topic.topic)) is not None
-        for partition in partition_keys(topic_id, topic.partitions)
-    ]
+    if not member.assignment:
+        return keys_of(read_subscription(next(iter(member.protocols.values()))).owned_partitions, topics)
+    assignment = read_assignment(member.assignment)
+    if assignment.user_data and assignor not in CLIENTS_ASSIGNORS:
+        raise DecodeError("its custom assignor stores user data in assignments")
+    return keys_of(assignment.assigned_partitions, topics)

@@ -74,7 +74,8 @@ class ShareLeader:
         self._failures = failures or Failures()
         self.counts = ShareCounts()
         self._timers = Timers()
-        self._sessions = ShareSessions(session_limit)
+        self.sessions = ShareSessions(session_limit)
+        """The share sessions. Other classes only read them."""
         self._groups: dict[str, dict[PartitionKey, LedPartition]] = {}
         self._parked = ParkedFetches()
         self._ready: dict[ShareFetch, None] = {}
@@ -124,7 +125,7 @@ class ShareLeader:
 
     def connection_closed(self, connection: object, instant: Instant) -> None:
         """Ends the share sessions whose last request came on this connection."""
-        for session in self._sessions.of_connection(connection):
+        for session in self.sessions.of_connection(connection):
             self.counts.closed_sessions += 1
             self._end(session, instant)
 
@@ -132,11 +133,6 @@ class ShareLeader:
         """Yields all share-partitions in memory, for reading only."""
         for partitions in self._groups.values():
             yield from partitions.values()
-
-    @property
-    def sessions(self) -> ShareSessions:
-        """The share sessions, for reading only."""
-        return self._sessions
 
     # --- the APIs
 
@@ -231,13 +227,13 @@ class ShareLeader:
 
     def _enter(self, group_id: str, member_id: str, epoch: int, connection: object) -> ShareSession:
         """Returns the share session of a request, and completes any earlier fetch of the member that is still parked."""
-        session = self._sessions.enter(group_id, member_id, epoch, connection)
+        session = self.sessions.enter(group_id, member_id, epoch, connection)
         for fetch in self._parked.of_member(group_id, member_id):
             self._finish(fetch)
         return session
 
     def _end(self, session: ShareSession, instant: Instant) -> None:
-        self._sessions.end(session)
+        self.sessions.end(session)
         for fetch in self._parked.of_member(session.group_id, session.member_id):
             if fetch.session is session:
                 self._finish(fetch)
@@ -246,7 +242,7 @@ class ShareLeader:
             if led.is_ready:
                 led.release(session.member_id, instant)
                 self._wake(led)
-        if not self._sessions.has_group(session.group_id):
+        if not self.sessions.has_group(session.group_id):
             for led in list(partitions.values()):
                 self._forget_if_idle(led, instant)
 
@@ -476,7 +472,7 @@ class ShareLeader:
             self._finish(fetch)
 
     def _forget_if_idle(self, led: LedPartition, instant: Instant) -> None:
-        if led.is_idle and not led.is_closed and not self._sessions.has_group(led.key.group_id):
+        if led.is_idle and not led.is_closed and not self.sessions.has_group(led.key.group_id):
             self._forget(led)
             led.close(ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER), instant)
 

@@ -13,6 +13,7 @@ from raftkafka.base.ids import ZERO_ID
 from raftkafka.broker.config.properties import split_paths
 from raftkafka.storage.directories.meta_properties import META_PROPERTIES_FILE, decode_meta_properties
 from raftkafka.tools.errors import ToolError
+from raftkafka.tools.java.numbers import parse_integer
 
 _NO_CONTROLLER_FILE = "file. Is this a valid controller configuration file?"
 
@@ -48,10 +49,7 @@ def _node_id(settings: Mapping[str, str]) -> int:
     text = settings.get("node.id")
     if text is None:
         raise ToolError(f"node.id not found in configuration {_NO_CONTROLLER_FILE}")
-    try:
-        node_id = int(text)
-    except ValueError:
-        raise ToolError(f'For input string: "{text}"') from None
+    node_id = parse_integer(text)
     if node_id < 0:
         raise ToolError(f"node.id was negative in configuration {_NO_CONTROLLER_FILE}")
     if "controller" not in settings.get("process.roles", ""):

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from raftkafka.tools.errors import ToolError
+from raftkafka.tools.java.numbers import is_integer
 
 METADATA_VERSION = "metadata.version"
 MINIMUM_LEVEL = 7
@@ -92,10 +93,7 @@ def parse_level(text: str) -> tuple[str, int]:
     name, equals, level = text.partition("=")
     if not equals:
         raise ToolError(f"Can't parse feature=level string {text}: equals sign not found.")
-    try:
-        number = int(level.strip())
-        if not -(2**15) <= number < 2**15:
-            raise ValueError(level)
-    except ValueError:
-        raise ToolError(f"Can't parse feature=level string {text}: unable to parse {level.strip()} as a short.") from None
-    return name.strip(), number
+    level = level.strip()
+    if not is_integer(level, bits=16):
+        raise ToolError(f"Can't parse feature=level string {text}: unable to parse {level} as a short.")
+    return name.strip(), int(level)

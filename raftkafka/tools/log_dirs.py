@@ -19,6 +19,7 @@ from raftkafka.tools.admin import command_config, run_admin
 from raftkafka.tools.command_line.options import OptionParser, flag, value
 from raftkafka.tools.errors import ToolError
 from raftkafka.tools.java.errors import errors_by_name, exception_name, raise_for_error
+from raftkafka.tools.java.numbers import parse_integer
 from raftkafka.tools.java.order import in_hash_map_order, integer_hash, partition_hash, string_hash
 
 PARSER = OptionParser(
@@ -47,7 +48,7 @@ def main(arguments: Sequence[str]) -> int:
     options = PARSER.parse(arguments)
     options.require("bootstrap-server", "describe")
     topics = _parts(options.text("topic-list"))
-    broker_ids = [_broker_id(part) for part in _parts(options.text("broker-list"))]
+    broker_ids = [parse_integer(part) for part in _parts(options.text("broker-list"))]
 
     async def work(cluster: ClusterClient) -> None:
         await _describe(cluster, topics=topics, broker_ids=broker_ids)
@@ -59,13 +60,6 @@ def main(arguments: Sequence[str]) -> int:
 
 def _parts(text: str | None) -> list[str]:
     return [part for part in (text or "").split(",") if part]
-
-
-def _broker_id(text: str) -> int:
-    try:
-        return int(text)
-    except ValueError:
-        raise ToolError(f'For input string: "{text}"') from None
 
 
 async def _describe(cluster: ClusterClient, *, topics: Sequence[str], broker_ids: Sequence[int]) -> None:

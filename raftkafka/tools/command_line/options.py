@@ -25,19 +25,17 @@ from __future__ import annotations
 
 import sys
 import textwrap
-from collections.abc import Callable, Sequence
-from typing import TypeVar
+from collections.abc import Sequence
 
 import attrs
 
 from raftkafka.tools.errors import ToolError, UsageError
+from raftkafka.tools.java.numbers import is_integer
 
 __all__ = ["Option", "OptionParser", "Options", "ToolError", "UsageError", "flag", "value"]
 
 KAFKA_VERSION = "4.3.1"
 """The output of `--version`: the Apache Kafka version whose tools these tools mirror."""
-
-T = TypeVar("T")
 
 _WIDTH = 100
 _NAME_WIDTH = 34
@@ -122,16 +120,12 @@ class Options:
 
     def number(self, name: str, *, bits: int = 32) -> int | None:
         """Returns the value as a signed integer of `bits` bits. Raises `UsageError` with joptsimple's message if it is invalid."""
-        return self._converted(name, lambda text: _integer(text, bits))
-
-    def _converted(self, name: str, convert: Callable[[str], T]) -> T | None:
         text = self.text(name)
         if text is None:
             return None
-        try:
-            return convert(text)
-        except ValueError:
-            raise UsageError(f"Cannot parse argument '{text}' of option {name}") from None
+        if "_" in text or text != text.strip() or not is_integer(text, bits=bits):
+            raise UsageError(f"Cannot parse argument '{text}' of option {name}")
+        return int(text)
 
     def require(self, *names: str) -> None:
         """Raises `UsageError` if one of the options is missing."""
@@ -221,13 +215,6 @@ def _values_of(option: Option, name: str, attached: str, pending: list[str]) -> 
             raise UsageError(f"Option {name} requires an argument")
         attached = pending.pop()
     return [attached] if option.separator is None else attached.split(option.separator)
-
-
-def _integer(text: str, bits: int) -> int:
-    number = int(text, 10)
-    if "_" in text or text != text.strip() or not -(1 << (bits - 1)) <= number < 1 << (bits - 1):
-        raise ValueError(text)
-    return number
 
 
 def _shown(option: Option) -> tuple[str, str]:

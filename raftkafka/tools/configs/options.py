@@ -23,6 +23,7 @@ from raftkafka.tools.configs.entities import (
     Entities,
 )
 from raftkafka.tools.errors import ToolError, UsageError
+from raftkafka.tools.java.numbers import is_integer
 
 PARSER = OptionParser(
     script="kafka-configs",
@@ -116,7 +117,7 @@ def _check_types(options: Options, entities: Entities) -> None:
 def _check_names(options: Options, entities: Entities) -> None:
     names = [name for name in entities.names if name]
     for name in names:
-        if entities.first_type in (BROKERS, BROKER_LOGGERS) and not _is_integer(name):
+        if entities.first_type in (BROKERS, BROKER_LOGGERS) and not is_integer(name, bits=32):
             raise ToolError(f"The entity name for {entities.first_type} must be a valid integer broker id, but it is: {name}")
         if entities.first_type == IPS and not _is_address(name):
             raise ToolError(f"The entity name for {entities.first_type} must be a valid IP or resolvable host, but it is: {name}")
@@ -140,13 +141,6 @@ def _check_alter(options: Options, entities: Entities) -> None:
         raise ToolError("Only one of --add-config or --add-config-file must be specified")
     if not any(options.has(name) for name in ("add-config", "add-config-file", "delete-config")):
         raise ToolError("At least one of --add-config, --add-config-file, or --delete-config must be specified with --alter")
-
-
-def _is_integer(text: str) -> bool:
-    try:
-        return -(1 << 31) <= int(text) < 1 << 31
-    except ValueError:
-        return False
 
 
 def _is_address(text: str) -> bool:

@@ -1,10 +1,28 @@
-"""Formats floating-point numbers like Java's Double.toString: `1024.0`, `1.0E7`, `5.0E-4`."""
+"""Parses integers with Java's limits, and formats floating-point numbers like Java's Double.toString: `1024.0`, `1.0E7`, `5.0E-4`."""
 
 from __future__ import annotations
 
 import math
 from array import array
 from decimal import Decimal
+
+from raftkafka.tools.java.errors import JavaError
+
+
+def is_integer(text: str, *, bits: int) -> bool:
+    """Returns whether the text is a signed integer that fits into this many bits."""
+    try:
+        return -(1 << (bits - 1)) <= int(text) < 1 << (bits - 1)
+    except ValueError:
+        return False
+
+
+def parse_integer(text: str) -> int:
+    """Returns the integer in a text. Raises Java's NumberFormatException if there is none."""
+    try:
+        return int(text)
+    except ValueError:
+        raise JavaError("java.lang.NumberFormatException", f'For input string: "{text}"') from None
 
 
 def double_text(number: float, *, typecode: str = "d") -> str:

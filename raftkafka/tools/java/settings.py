@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from raftkafka.tools.errors import ToolError
+from raftkafka.tools.java.numbers import is_integer
 
 CONFIG_EXCEPTION = "org.apache.kafka.common.config.ConfigException"
 MAX_IN_FLIGHT = 5
@@ -39,7 +40,7 @@ def check_values(settings: Mapping[str, str]) -> None:
     """Raises `ToolError` for a value that has the wrong type or is not one of the allowed values."""
     for key, value in settings.items():
         kind = _TYPES.get(key)
-        if kind is not None and not _fits(value, _BITS[kind]):
+        if kind is not None and not is_integer(value.strip(), bits=_BITS[kind]):
             raise config_error(f"Invalid value {value} for configuration {key}: Not a number of type {kind}")
         choices = _CHOICES.get(key)
         if choices is not None and value not in choices:
@@ -74,10 +75,3 @@ def may_be_idempotent(settings: Mapping[str, str]) -> bool:
 def config_error(text: str) -> ToolError:
     """Returns a `ToolError` that looks like a Java ConfigException."""
     return ToolError(f"{CONFIG_EXCEPTION}: {text}")
-
-
-def _fits(text: str, bits: int) -> bool:
-    try:
-        return -(1 << (bits - 1)) <= int(text.strip()) < 1 << (bits - 1)
-    except ValueError:
-        return False

@@ -21,6 +21,7 @@ from raftkafka.protocol.messages.delete_topics import DeleteTopicsRequest, Delet
 from raftkafka.tools.command_line.options import Options
 from raftkafka.tools.java.errors import ILLEGAL_ARGUMENT, JavaError, exception_name, raise_for_error, response_error
 from raftkafka.tools.java.lists import split
+from raftkafka.tools.java.numbers import parse_integer
 from raftkafka.tools.topics.descriptions import descriptions_of, matching_topics
 
 REQUEST_TIMEOUT_MS = 30_000
@@ -103,7 +104,7 @@ def parse_replica_assignment(text: str) -> list[list[int]]:
     """Parses an assignment such as `1:2,2:3` into the broker ids of each partition."""
     partitions: list[list[int]] = []
     for index, part in enumerate(split(text) if text else ()):
-        brokers = [_broker_id(each.strip()) for each in split(part, ":")]
+        brokers = [parse_integer(each.strip()) for each in split(part, ":")]
         twice = list(dict.fromkeys(each for each in brokers if brokers.count(each) > 1))
         if twice:
             named = ",".join(str(each) for each in twice)
@@ -117,13 +118,6 @@ def parse_replica_assignment(text: str) -> list[list[int]]:
                 "org.apache.kafka.tools.AdminOperationException", f"Partition {index} has different replication factor: [{named}]"
             )
     return partitions
-
-
-def _broker_id(text: str) -> int:
-    try:
-        return int(text)
-    except ValueError:
-        raise JavaError("java.lang.NumberFormatException", f'For input string: "{text}"') from None
 
 
 def _new_assignments(assignments: Sequence[list[int]], *, skip: int) -> list[CreatePartitionsAssignment] | None:

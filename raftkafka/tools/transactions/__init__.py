@@ -19,6 +19,7 @@ from raftkafka.tools.admin import command_config, run_admin
 from raftkafka.tools.command_line.options import KAFKA_VERSION
 from raftkafka.tools.command_line.subcommands import CommandParser
 from raftkafka.tools.errors import ToolError
+from raftkafka.tools.java.numbers import is_integer
 from raftkafka.tools.transactions.aborting import abort, abort_spec, force_terminate
 from raftkafka.tools.transactions.describing import describe_producers, describe_transaction, list_transactions
 from raftkafka.tools.transactions.hanging import DEFAULT_TIMEOUT_MIN, HangingSearch, find_hanging
@@ -149,10 +150,6 @@ def _long(text: str) -> int:
 
 
 def _number(text: str, bits: int, name: str) -> int:
-    try:
-        number = int(text)
-        if not -(1 << bits - 1) <= number < 1 << bits - 1:
-            raise ValueError(text)
-    except ValueError:
-        raise argparse.ArgumentTypeError(f"could not convert '{text}' to {name} (For input string: \"{text}\")") from None
-    return number
+    if not is_integer(text, bits=bits):
+        raise argparse.ArgumentTypeError(f"could not convert '{text}' to {name} (For input string: \"{text}\")")
+    return int(text)

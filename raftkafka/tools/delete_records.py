@@ -13,12 +13,12 @@ from typing import Any
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
-from raftkafka.base.text_files import UnreadableText, parse_json, read_text_file
 from raftkafka.client.cluster import ClusterClient, PartitionsUnavailable
 from raftkafka.protocol.messages.delete_records import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from raftkafka.tools.admin import command_config, run_admin
+from raftkafka.tools.command_line.input_files import parse_document, read_input_file
 from raftkafka.tools.command_line.options import OptionParser, value
-from raftkafka.tools.errors import ToolError, with_reason
+from raftkafka.tools.errors import ToolError
 from raftkafka.tools.java.errors import response_error
 from raftkafka.tools.java.order import in_hash_map_order, partition_hash
 
@@ -49,14 +49,7 @@ def main(arguments: Sequence[str]) -> int:
     """Runs the tool. As in Apache Kafka's tool, a partition error is printed in the partition's line and the exit code stays 0."""
     options = PARSER.parse(arguments)
     options.require("bootstrap-server", "offset-json-file")
-    path = options.required("offset-json-file")
-    try:
-        text = read_text_file(path)
-    except OSError:
-        raise ToolError(f"Unable to read file {path}") from None
-    except UnreadableText as error:
-        raise ToolError(with_reason(f"Unable to read file {path}", error)) from None
-    offsets = parse_offsets(text)
+    offsets = parse_offsets(read_input_file(options.required("offset-json-file")))
     print("Executing records delete operation", flush=True)
     settings = command_config(options.text("command-config"))
     run_admin(options.required("bootstrap-server"), settings, lambda cluster: _delete(cluster, offsets))
@@ -65,15 +58,7 @@ def main(arguments: Sequence[str]) -> int:
 
 def parse_offsets(text: str) -> dict[TopicPartition, int]:
     """Parses the partitions and offsets of the JSON file."""
-    try:
-        parsed = parse_json(text)
-    except ValueError as error:
-        raise ToolError(with_reason("The input string is not a valid JSON", error)) from None
-    if not isinstance(parsed, dict):
-        raise ToolError(f"Expected JSON object, received {json.dumps(parsed)}")
-    version = parsed.get("version", 1)
-    if version != 1:
-        raise ToolError(f"Not supported version field value {json.dumps(version)}")
+    parsed = parse_document(text)
     if not isinstance(parsed.get("partitions"), list):
         raise ToolError("Missing partitions field")
     offsets: dict[TopicPartition, int] = {}

@@ -12,10 +12,11 @@ from collections.abc import Mapping, Sequence
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.base.repeated import repeated
-from raftkafka.base.text_files import UnreadableText, parse_json, read_text_file
+from raftkafka.base.text_files import parse_json
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 from raftkafka.tools.admin import command_config, run_admin
+from raftkafka.tools.command_line.input_files import IO_EXCEPTION, read_input_file
 from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
 from raftkafka.tools.errors import ToolError, UsageError, with_reason
 from raftkafka.tools.java.errors import JavaError, errors_by_name, raise_for_error, response_error
@@ -106,11 +107,7 @@ def _partitions(options: Options) -> list[TopicPartition] | None:
 def read_partitions(path: str) -> list[TopicPartition]:
     """Reads the partitions from a JSON file. Raises `ToolError` if the file is invalid."""
     try:
-        document = parse_json(read_text_file(path))
-    except OSError:
-        raise ToolError(f"java.io.IOException: Unable to read file {path}") from None
-    except UnreadableText as error:
-        raise ToolError(with_reason(f"java.io.IOException: Unable to read file {path}", error)) from None
+        document = parse_json(read_input_file(path, error_prefix=IO_EXCEPTION))
     except ValueError as error:
         raise ToolError(with_reason("Replica election data is empty", error)) from None
     if not isinstance(document, dict) or not isinstance(document.get("partitions"), list):

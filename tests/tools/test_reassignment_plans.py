@@ -8,21 +8,13 @@ from pathlib import Path
 import pytest
 
 from raftkafka.base.ids import TopicPartition
+from raftkafka.tools.command_line.input_files import read_input_file
 from raftkafka.tools.delete_records import parse_offsets
 from raftkafka.tools.errors import ToolError
 from raftkafka.tools.leader_election import read_partitions
 from raftkafka.tools.reassign_partitions.cluster_state import Reassignment, ReplicaLogDirs
 from raftkafka.tools.reassign_partitions.directory_moves import DirectoryMove
-from raftkafka.tools.reassign_partitions.failure import Failed
-from raftkafka.tools.reassign_partitions.plan_json import (
-    Replica,
-    check_executable,
-    parse_brokers,
-    parse_plan,
-    parse_topics,
-    plan_as_json,
-    read_json_file,
-)
+from raftkafka.tools.reassign_partitions.plan_json import Replica, check_executable, parse_brokers, parse_plan, parse_topics, plan_as_json
 from raftkafka.tools.reassign_partitions.throttles import Move, proposed_moves
 
 FIRST, SECOND = TopicPartition("foo", 0), TopicPartition("foo", 1)
@@ -70,7 +62,7 @@ def test_a_plan_is_read_back_from_its_json() -> None:
     ],
 )
 def test_invalid_plan_is_rejected(text: str, reason: str) -> None:
-    with pytest.raises(Failed) as rejected:
+    with pytest.raises(ToolError) as rejected:
         check_executable(parse_plan(text))
     assert str(rejected.value) == reason
 
@@ -84,24 +76,24 @@ def test_duplicate_or_invalid_topics_and_brokers_are_rejected() -> None:
         lambda: parse_brokers("1,1"),
         lambda: parse_brokers("x"),
     ):
-        with pytest.raises(Failed):
+        with pytest.raises(ToolError):
             rejected()
 
 
 def test_file_errors_add_the_cause_on_a_second_line(tmp_path: Path) -> None:
     path = tmp_path / "plan.json"
     read = (
-        lambda: parse_topics(read_json_file(str(path))),
-        lambda: parse_offsets(read_json_file(str(path))),
+        lambda: parse_topics(read_input_file(str(path))),
+        lambda: parse_offsets(read_input_file(str(path))),
         lambda: read_partitions(str(path)),
     )
     path.write_text('{"partitions": [],}')
     for each in read:
-        with pytest.raises((Failed, ToolError), match=r"\n.*: line 1 column 1[89] "):
+        with pytest.raises(ToolError, match=r"\n.*: line 1 column 1[89] "):
             each()
     path.write_bytes('{"partitions": [],\n"größe": 1}'.encode("latin-1"))
     for each in read:
-        with pytest.raises((Failed, ToolError), match=rf"Unable to read file {path}\nline 2 is not text in UTF-8"):
+        with pytest.raises(ToolError, match=rf"Unable to read file {path}\nline 2 is not text in UTF-8"):
             each()
 
 
@@ -144,5 +136,5 @@ def test_large_plan_is_checked_in_linear_time() -> None:
 
 
 def test_deeply_nested_plan_gives_a_short_error() -> None:
-    with pytest.raises(Failed, match="The reassignment is not valid JSON: it is nested too deeply"):
+    with pytest.raises(ToolError, match="The reassignment is not valid JSON: it is nested too deeply"):
         parse_plan("[" * 100_000)

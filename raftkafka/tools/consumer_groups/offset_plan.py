@@ -12,9 +12,7 @@ import csv
 from collections.abc import Mapping
 
 from raftkafka.base.ids import TopicPartition
-from raftkafka.base.text_files import UnreadableText, read_text_file
 from raftkafka.tools.consumer_groups.failure import CommandFailed
-from raftkafka.tools.errors import with_reason
 
 Plan = dict[TopicPartition, int]
 """The new offset of each partition."""
@@ -30,16 +28,6 @@ def plan_as_csv(plans: Mapping[str, Plan], *, with_group: bool) -> str:
         prefix = f"{_quoted(group_id)}," if with_group else ""
         lines.extend(f"{prefix}{_quoted(each.topic)},{each.partition},{offset}\n" for each, offset in plan.items())
     return "".join(lines)
-
-
-def read_plan(path: str) -> str:
-    """Reads the file of --from-file."""
-    try:
-        return read_text_file(path)
-    except OSError:
-        raise CommandFailed(f"java.io.IOException: Unable to read file {path}") from None
-    except UnreadableText as error:
-        raise CommandFailed(with_reason(f"java.io.IOException: Unable to read file {path}", error)) from None
 
 
 def plan_from_csv(text: str, *, group_id: str | None) -> dict[str, Plan]:

@@ -15,11 +15,12 @@ from raftkafka.base.ids import TopicPartition
 from raftkafka.base.tables import padded, widest
 from raftkafka.client.cluster import BACKOFF_S, ClusterClient
 from raftkafka.protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic
+from raftkafka.tools.command_line.input_files import IO_EXCEPTION, read_input_file
 from raftkafka.tools.command_line.options import Options
 from raftkafka.tools.consumer_groups.failure import print_error, request_failure
 from raftkafka.tools.consumer_groups.groups import EMPTY, Committed, committed_offsets, described_group, listed_groups
 from raftkafka.tools.consumer_groups.log_offsets import EARLIEST, LATEST, log_offsets
-from raftkafka.tools.consumer_groups.offset_plan import Plan, plan_as_csv, plan_from_csv, read_plan
+from raftkafka.tools.consumer_groups.offset_plan import Plan, plan_as_csv, plan_from_csv
 from raftkafka.tools.consumer_groups.options import SCENARIOS, long_value
 from raftkafka.tools.consumer_groups.scopes import check_partitions, named_partitions
 from raftkafka.tools.consumer_groups.times import duration_ms, timestamp_ms
@@ -131,7 +132,8 @@ async def _current(cluster: ClusterClient, partitions: Sequence[TopicPartition],
 
 async def _from_file(cluster: ClusterClient, options: Options, group_id: str) -> Plan:
     named = options.texts("group")
-    plans = plan_from_csv(read_plan(options.required("from-file")), group_id=named[0] if len(named) == 1 else None)
+    text = read_input_file(options.required("from-file"), error_prefix=IO_EXCEPTION)
+    plans = plan_from_csv(text, group_id=named[0] if len(named) == 1 else None)
     if group_id not in plans:
         print_error(f"No reset plan for group {group_id} found")
         return {}

@@ -24,7 +24,7 @@ from raftkafka.tools.errors import ToolError
 from raftkafka.tools.java.errors import java_text
 from raftkafka.tools.reassign_partitions.cancelling import cancel
 from raftkafka.tools.reassign_partitions.executing import execute
-from raftkafka.tools.reassign_partitions.failure import Failed, Terse
+from raftkafka.tools.reassign_partitions.failure import Terse
 from raftkafka.tools.reassign_partitions.generating import generate
 from raftkafka.tools.reassign_partitions.options import PARSER, check
 from raftkafka.tools.reassign_partitions.verifying import list_reassignments, verify
@@ -47,7 +47,7 @@ def main(arguments: Sequence[str]) -> int:
         run_admin(bootstrap, command_config(options.text("command-config")), lambda cluster: _ACTIONS[action](cluster, options))
     except Terse as error:
         print(error)
-    except (Failed, ToolError, PeerError, RequestFailed) as error:
+    except (ToolError, PeerError, RequestFailed) as error:
         print(f"Error: {java_text(error)}")
     else:
         return 0

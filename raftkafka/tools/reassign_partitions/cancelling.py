@@ -3,20 +3,21 @@
 from __future__ import annotations
 
 from raftkafka.client.cluster import ClusterClient
+from raftkafka.tools.command_line.input_files import read_input_file
 from raftkafka.tools.command_line.options import Options
 from raftkafka.tools.reassign_partitions.cluster_state import partition_reassignments
 from raftkafka.tools.reassign_partitions.directory_moves import Progress, directory_moves, start_directory_moves
 from raftkafka.tools.reassign_partitions.executing import alter_reassignments
 from raftkafka.tools.reassign_partitions.failure import Terse
 from raftkafka.tools.reassign_partitions.options import long_value
-from raftkafka.tools.reassign_partitions.plan_json import Plan, parse_plan, read_json_file
+from raftkafka.tools.reassign_partitions.plan_json import Plan, parse_plan
 from raftkafka.tools.reassign_partitions.throttles import clear_throttles
 
 
 async def cancel(cluster: ClusterClient, options: Options) -> None:
     """Cancels the reassignments in --reassignment-json-file that are in progress."""
     timeout_ms = long_value(options, "timeout")
-    plan = parse_plan(read_json_file(options.required("reassignment-json-file")))
+    plan = parse_plan(read_input_file(options.required("reassignment-json-file")))
     await _cancel_between_brokers(cluster, plan)
     moves = await directory_moves(cluster, plan.log_dirs)
     back = {move.replica: move.place.current for move in moves if move.progress is Progress.ACTIVE and move.place.current is not None}

@@ -11,8 +11,9 @@ import trio
 from raftkafka.base.errors import ErrorCode
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.alter_replica_log_dirs import AlterReplicaLogDir, AlterReplicaLogDirsRequest, AlterReplicaLogDirTopic
+from raftkafka.tools.errors import ToolError
 from raftkafka.tools.reassign_partitions.cluster_state import ReplicaLogDirs, replica_log_dirs
-from raftkafka.tools.reassign_partitions.failure import Failed, Terse
+from raftkafka.tools.reassign_partitions.failure import Terse
 from raftkafka.tools.reassign_partitions.plan_json import Replica
 
 _RETRY_S = 0.1
@@ -94,7 +95,7 @@ async def start_directory_moves(cluster: ClusterClient, targets: Mapping[Replica
 
 
 async def _start(cluster: ClusterClient, targets: Mapping[Replica, str]) -> list[Replica]:
-    """Returns the replicas whose moves have started. Raises `Failed` for an error that is not retriable."""
+    """Returns the replicas whose moves have started. Raises `ToolError` for an error that is not retriable."""
     by_broker: dict[int, dict[str, AlterReplicaLogDir]] = {}
     for replica, path in targets.items():
         directory = by_broker.setdefault(replica.broker_id, {}).setdefault(path, AlterReplicaLogDir(path=path, topics=[]))
@@ -112,5 +113,5 @@ async def _start(cluster: ClusterClient, targets: Mapping[Replica, str]) -> list
                 if result.error_code == ErrorCode.NONE:
                     started.append(replica)
                 elif result.error_code != ErrorCode.REPLICA_NOT_AVAILABLE:
-                    raise Failed(f"Failed to alter dir for {replica}")
+                    raise ToolError(f"Failed to alter dir for {replica}")
     return started

@@ -12,7 +12,9 @@ from raftkafka.protocol.messages.alter_partition_reassignments import (
     ReassignablePartition,
     ReassignableTopic,
 )
+from raftkafka.tools.command_line.input_files import read_input_file
 from raftkafka.tools.command_line.options import Options
+from raftkafka.tools.errors import ToolError
 from raftkafka.tools.java.errors import default_message, raise_for_error
 from raftkafka.tools.java.order import in_hash_map_order, integer_hash
 from raftkafka.tools.reassign_partitions.cluster_state import (
@@ -22,9 +24,9 @@ from raftkafka.tools.reassign_partitions.cluster_state import (
     replicas_of_partitions,
 )
 from raftkafka.tools.reassign_partitions.directory_moves import start_directory_moves
-from raftkafka.tools.reassign_partitions.failure import Failed, Terse
+from raftkafka.tools.reassign_partitions.failure import Terse
 from raftkafka.tools.reassign_partitions.options import long_value
-from raftkafka.tools.reassign_partitions.plan_json import Plan, Replica, check_executable, parse_plan, plan_as_json, read_json_file
+from raftkafka.tools.reassign_partitions.plan_json import Plan, Replica, check_executable, parse_plan, plan_as_json
 from raftkafka.tools.reassign_partitions.throttles import proposed_moves, throttle_log_dirs, throttle_moves
 
 _REASSIGNMENT_IN_PROGRESS = (
@@ -38,7 +40,7 @@ _TIMEOUT_MS = 60_000
 
 async def execute(cluster: ClusterClient, options: Options) -> None:
     """Prints the current assignment for a rollback, then starts the reassignments in --reassignment-json-file."""
-    text = read_json_file(options.required("reassignment-json-file"))
+    text = read_input_file(options.required("reassignment-json-file"))
     between_brokers, between_directories, timeout_ms = (
         long_value(options, name) for name in ("throttle", "replica-alter-log-dirs-throttle", "timeout")
     )
@@ -86,7 +88,7 @@ async def _check_brokers(cluster: ClusterClient, proposed: Mapping[TopicPartitio
     named = in_hash_map_order([broker_id for replicas in proposed.values() for broker_id in replicas], integer_hash)
     for broker_id in named:
         if broker_id not in alive:
-            raise Failed(f"Unknown broker id {broker_id}")
+            raise ToolError(f"Unknown broker id {broker_id}")
 
 
 async def _print_current(cluster: ClusterClient, current: Mapping[TopicPartition, Sequence[int]]) -> None:

@@ -1,10 +1,6 @@
-"""The two exceptions of kafka-reassign-partitions. Both are printed to stdout, and both give exit code 1."""
+"""The errors of kafka-reassign-partitions are printed to stdout, and give exit code 1. A `ToolError` gets the prefix `Error: `."""
 
 from __future__ import annotations
-
-
-class Failed(Exception):
-    """An error that is printed with the prefix `Error: `."""
 
 
 class Terse(Exception):

@@ -9,15 +9,16 @@ from raftkafka.base.errors import ApiError
 from raftkafka.base.ids import NodeId, TopicPartition
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.controller.topics.placement import UsableBroker, place
+from raftkafka.tools.command_line.input_files import read_input_file
 from raftkafka.tools.command_line.options import Options
+from raftkafka.tools.errors import ToolError
 from raftkafka.tools.reassign_partitions.cluster_state import current_directories, replicas_of_topics
-from raftkafka.tools.reassign_partitions.failure import Failed
-from raftkafka.tools.reassign_partitions.plan_json import Replica, parse_brokers, parse_topics, plan_as_json, read_json_file
+from raftkafka.tools.reassign_partitions.plan_json import Replica, parse_brokers, parse_topics, plan_as_json
 
 
 async def generate(cluster: ClusterClient, options: Options) -> None:
     """Prints the current assignment of the topics, for a rollback, and the proposed one."""
-    text = read_json_file(options.required("topics-to-move-json-file"))
+    text = read_input_file(options.required("topics-to-move-json-file"))
     chosen = parse_brokers(options.required("broker-list"))
     topics = parse_topics(text)
     current = await replicas_of_topics(cluster, topics)
@@ -38,7 +39,7 @@ async def _usable(cluster: ClusterClient, chosen: Sequence[int], *, with_racks: 
     ]
     rackless = sum(broker.rack is None for broker in brokers)
     if with_racks and 0 < rackless < len(brokers):
-        raise Failed(
+        raise ToolError(
             "Not all brokers have rack information. Add --disable-rack-aware in command line to make replica assignment without rack "
             "information."
         )
@@ -55,6 +56,6 @@ def _proposed(
         try:
             placed = place(brokers, partition_count=len(partitions), replication_factor=len(current[partitions[0]]), rng=rng)
         except ApiError as rejection:
-            raise Failed(rejection.message.partition(" time(s): ")[2] or rejection.message) from None
+            raise ToolError(rejection.message.partition(" time(s): ")[2] or rejection.message) from None
         proposed.update(zip(partitions, placed, strict=True))
     return proposed

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
-from raftkafka.tools.errors import UsageError
-from raftkafka.tools.reassign_partitions.failure import Failed
+from raftkafka.tools.errors import ToolError, UsageError
 
 ACTIONS = ("generate", "execute", "verify", "cancel", "list")
 
@@ -108,10 +107,10 @@ def check(options: Options) -> str:
 
 
 def long_value(options: Options, name: str) -> int:
-    """Returns an option's 64-bit value. An invalid one raises `Failed`, because Apache Kafka's tool parses it only on use."""
+    """Returns an option's 64-bit value. An invalid one raises `ToolError`, because Apache Kafka's tool parses it only on use."""
     try:
         number = options.number(name, bits=64)
     except UsageError as error:
-        raise Failed(str(error)) from None
+        raise ToolError(str(error)) from None
     assert number is not None, f"--{name} has a default"
     return number

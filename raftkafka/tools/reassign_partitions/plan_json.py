@@ -14,13 +14,11 @@ import attrs
 
 from raftkafka.base.ids import TopicPartition
 from raftkafka.base.repeated import repeated
-from raftkafka.base.text_files import UnreadableText, parse_json, read_text_file
-from raftkafka.tools.errors import with_reason
+from raftkafka.tools.command_line.input_files import JSON_VERSION, parse_document
+from raftkafka.tools.errors import ToolError
 from raftkafka.tools.java.order import in_hash_map_order, integer_hash, partition_hash, string_hash
-from raftkafka.tools.reassign_partitions.failure import Failed
 
 ANY_LOG_DIR = "any"
-_VERSION = 1
 
 
 class Replica(NamedTuple):
@@ -42,19 +40,9 @@ class Plan:
     log_dirs: Mapping[Replica, str]
 
 
-def read_json_file(path: str) -> str:
-    """Returns the text of a file. Raises `Failed` if it cannot be read."""
-    try:
-        return read_text_file(path)
-    except OSError:
-        raise Failed(f"Unable to read file {path}") from None
-    except UnreadableText as error:
-        raise Failed(with_reason(f"Unable to read file {path}", error)) from None
-
-
 def parse_plan(text: str) -> Plan:
     """Parses a plan. Duplicate partitions are allowed here, and only --execute rejects them."""
-    document = _document(text, "The reassignment is not valid JSON")
+    document = parse_document(text, complaint="The reassignment is not valid JSON")
     partitions = []
     log_dirs: dict[Replica, str] = {}
     for entry in _entries(document, "partitions"):
@@ -62,7 +50,7 @@ def parse_plan(text: str) -> Plan:
         replicas = _list_of(entry, "replicas", int)
         directories = _list_of(entry, "log_dirs", str) if "log_dirs" in entry else [ANY_LOG_DIR] * len(replicas)
         if len(directories) != len(replicas):
-            raise Failed(
+            raise ToolError(
                 f"Size of replicas list {_listed(replicas)} is different from size of log dirs list {_listed(directories)} "
                 f"for partition {partition}"
             )
@@ -74,33 +62,33 @@ def parse_plan(text: str) -> Plan:
 
 
 def check_executable(plan: Plan) -> dict[TopicPartition, tuple[int, ...]]:
-    """Returns the target replicas of each partition. Raises `Failed` for an empty list, or a duplicate partition or replica."""
+    """Returns the target replicas of each partition. Raises `ToolError` for an empty list, or a duplicate partition or replica."""
     if not plan.partitions:
-        raise Failed("Partition reassignment list cannot be empty")
+        raise ToolError("Partition reassignment list cannot be empty")
     if any(not replicas for _, replicas in plan.partitions):
-        raise Failed("Partition replica list cannot be empty")
+        raise ToolError("Partition replica list cannot be empty")
     named_twice = repeated([partition for partition, _ in plan.partitions])
     if named_twice:
         named = ",".join(map(str, in_hash_map_order(named_twice, partition_hash)))
-        raise Failed(f"Partition reassignment contains duplicate topic partitions: {named}")
+        raise ToolError(f"Partition reassignment contains duplicate topic partitions: {named}")
     twice = [
         f"{partition} contains multiple entries for {','.join(map(str, in_hash_map_order(repeated(replicas), integer_hash)))}"
         for partition, replicas in plan.partitions
         if repeated(replicas)
     ]
     if twice:
-        raise Failed(f"Partition replica lists may not contain duplicate entries: {'. '.join(twice)}")
+        raise ToolError(f"Partition replica lists may not contain duplicate entries: {'. '.join(twice)}")
     return dict(plan.partitions)
 
 
 def parse_topics(text: str) -> list[str]:
     """Parses the contents of --topics-to-move-json-file."""
-    document = _document(text, None)
+    document = parse_document(text)
     topics = [_field(entry, "topic", str) for entry in _entries(document, "topics")]
     named_twice = repeated(topics)
     if named_twice:
         named = ", ".join(in_hash_map_order(named_twice, string_hash))
-        raise Failed(f"List of topics to reassign contains duplicate entries: [{named}]")
+        raise ToolError(f"List of topics to reassign contains duplicate entries: [{named}]")
     return topics
 
 
@@ -111,10 +99,10 @@ def parse_brokers(text: str) -> list[int]:
         try:
             brokers.append(int(part))
         except ValueError:
-            raise Failed(f'For input string: "{part}"') from None
+            raise ToolError(f'For input string: "{part}"') from None
     named_twice = repeated(brokers)
     if named_twice:
-        raise Failed(f"Broker list contains duplicate entries: [{', '.join(map(str, in_hash_map_order(named_twice, integer_hash)))}]")
+        raise ToolError(f"Broker list contains duplicate entries: [{', '.join(map(str, in_hash_map_order(named_twice, integer_hash)))}]")
     return brokers
 
 
@@ -129,45 +117,31 @@ def plan_as_json(replicas: Mapping[TopicPartition, Sequence[int]], log_dirs: Map
         }
         for each in sorted(replicas)
     ]
-    return json.dumps({"version": _VERSION, "partitions": partitions}, separators=(",", ":"), ensure_ascii=False)
-
-
-def _document(text: str, complaint: str | None) -> dict[str, Any]:
-    try:
-        document = parse_json(text)
-    except ValueError as error:
-        sentence = with_reason("The input string is not a valid JSON", error) if complaint is None else f"{complaint}: {error}"
-        raise Failed(sentence) from None
-    if not isinstance(document, dict):
-        raise Failed(f"Expected JSON object, received {json.dumps(document)}")
-    version = document.get("version", _VERSION)
-    if version != _VERSION:
-        raise Failed(f"Not supported version field value {json.dumps(version)}")
-    return document
+    return json.dumps({"version": JSON_VERSION, "partitions": partitions}, separators=(",", ":"), ensure_ascii=False)
 
 
 def _entries(document: dict[str, Any], name: str) -> list[dict[str, Any]]:
     entries = document.get(name, [])
     if not isinstance(entries, list) or not all(isinstance(entry, dict) for entry in entries):
-        raise Failed(f"`{name}` is not a list of objects")
+        raise ToolError(f"`{name}` is not a list of objects")
     return entries
 
 
 def _field(entry: dict[str, Any], name: str, kind: type) -> Any:
     if name not in entry:
-        raise Failed(f"No such field exists: `{name}`")
+        raise ToolError(f"No such field exists: `{name}`")
     value = entry[name]
     if not isinstance(value, kind) or isinstance(value, bool):
-        raise Failed(f"Expected `{'Integer' if kind is int else 'String'}` value, received {json.dumps(value)}")
+        raise ToolError(f"Expected `{'Integer' if kind is int else 'String'}` value, received {json.dumps(value)}")
     return value
 
 
 def _list_of(entry: dict[str, Any], name: str, kind: type) -> list[Any]:
     if name not in entry:
-        raise Failed(f"No such field exists: `{name}`")
+        raise ToolError(f"No such field exists: `{name}`")
     values = entry[name]
     if not isinstance(values, list):
-        raise Failed(f"Expected JSON array, received {json.dumps(values)}")
+        raise ToolError(f"Expected JSON array, received {json.dumps(values)}")
     return [_field({name: value}, name, kind) for value in values]
 
 

@@ -6,10 +6,11 @@ from collections.abc import Mapping, Sequence
 
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
+from raftkafka.tools.command_line.input_files import read_input_file
 from raftkafka.tools.command_line.options import Options
 from raftkafka.tools.reassign_partitions.cluster_state import Reassignment, known_replicas, partition_reassignments
 from raftkafka.tools.reassign_partitions.directory_moves import directory_moves
-from raftkafka.tools.reassign_partitions.plan_json import Plan, parse_plan, read_json_file
+from raftkafka.tools.reassign_partitions.plan_json import Plan, parse_plan
 from raftkafka.tools.reassign_partitions.throttles import clear_throttles
 
 
@@ -29,7 +30,7 @@ async def list_reassignments(cluster: ClusterClient, _: Options) -> None:
 
 async def verify(cluster: ClusterClient, options: Options) -> None:
     """Prints the state of each partition and replica of the plan."""
-    plan = parse_plan(read_json_file(options.required("reassignment-json-file")))
+    plan = parse_plan(read_input_file(options.required("reassignment-json-file")))
     moving = await partition_reassignments(cluster)
     print("\n".join(["Status of partition reassignment:", *await _partition_lines(cluster, plan, moving)]))
     moves = await directory_moves(cluster, plan.log_dirs)

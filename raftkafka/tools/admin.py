@@ -8,7 +8,6 @@ retries), `request.timeout.ms` (the limit for one response), and `security.proto
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Awaitable, Callable, Mapping
 from typing import TypeVar
 
@@ -19,7 +18,7 @@ from raftkafka.client.cluster import ClusterClient, open_cluster
 from raftkafka.client.security import ClientSecurity
 from raftkafka.tools.command_line.properties_file import read_properties, resolved
 from raftkafka.tools.errors import ToolError, UsageError
-from raftkafka.tools.java.errors import log_time
+from raftkafka.tools.java.errors import log
 
 T = TypeVar("T")
 
@@ -59,7 +58,7 @@ def command_config(path: str | None) -> dict[str, str]:
 
 
 def _warn(reason: str) -> None:
-    print(f"{log_time()} WARN No broker can be reached, still trying: {reason}. (org.apache.kafka.clients.NetworkClient)", file=sys.stderr)
+    log("WARN", f"No broker can be reached, still trying: {reason}.", "org.apache.kafka.clients.NetworkClient")
 
 
 def _milliseconds(settings: Mapping[str, str], key: str, default: int) -> int:

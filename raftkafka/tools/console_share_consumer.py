@@ -19,7 +19,8 @@ from raftkafka.tools.console_consumer.command_line import FORMATTER_PROPERTIES, 
 from raftkafka.tools.console_consumer.deserializers import FormatError
 from raftkafka.tools.console_consumer.formatters import DEFAULT_FORMATTER, Formatter, make_formatter
 from raftkafka.tools.errors import UsageError
-from raftkafka.tools.librdkafka.clients import check_bootstrap, end_on_sigterm, java_error, log, open_share_consumer, startup_error
+from raftkafka.tools.java.errors import log
+from raftkafka.tools.librdkafka.clients import check_bootstrap, end_on_sigterm, java_error, open_share_consumer, startup_error
 
 WAKE_S = 0.1
 DEFAULT_GROUP = "console-share-consumer"

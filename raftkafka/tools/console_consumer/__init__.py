@@ -21,11 +21,11 @@ from raftkafka.tools.console_consumer.command_line import PARSER, CommandLine, r
 from raftkafka.tools.console_consumer.deserializers import FormatError
 from raftkafka.tools.console_consumer.formatters import Formatter, make_formatter, null_literal, shows_only_values
 from raftkafka.tools.errors import UsageError
+from raftkafka.tools.java.errors import log
 from raftkafka.tools.librdkafka.clients import (
     check_bootstrap,
     end_on_sigterm,
     java_error,
-    log,
     open_consumer,
     records_of,
     retry_offset_fetch,

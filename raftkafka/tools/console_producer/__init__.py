@@ -21,7 +21,8 @@ from confluent_kafka import KafkaError, KafkaException, Message, Producer
 from raftkafka.tools.console_producer.command_line import LINE_READER, PARSER, CommandLine, read_command_line
 from raftkafka.tools.console_producer.line_reader import LineRecord, ReaderError, line_reader
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.librdkafka.clients import check_bootstrap, end_on_sigterm, flush, java_error, log, open_producer
+from raftkafka.tools.java.errors import log
+from raftkafka.tools.librdkafka.clients import check_bootstrap, end_on_sigterm, flush, java_error, open_producer
 
 _CALLBACK = "org.apache.kafka.clients.producer.internals.ErrorLoggingCallback"
 _FIRST_BACKOFF_S = 0.05

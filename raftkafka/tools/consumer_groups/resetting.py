@@ -25,7 +25,7 @@ from raftkafka.tools.consumer_groups.options import SCENARIOS, long_value
 from raftkafka.tools.consumer_groups.scopes import check_partitions, named_partitions
 from raftkafka.tools.consumer_groups.times import duration_ms, timestamp_ms
 from raftkafka.tools.errors import UsageError
-from raftkafka.tools.java.errors import log_warning
+from raftkafka.tools.java.errors import log
 from raftkafka.tools.java.order import in_hash_map_order, partition_hash, string_hash
 
 _LAST_OFFSET_COMMIT_WITH_NAMES = 9
@@ -159,7 +159,7 @@ async def _in_range(cluster: ClusterClient, wanted: Plan) -> Plan:
 
 
 def _warn(text: str) -> None:
-    log_warning(text, _LOGGER)
+    log("WARN", text, _LOGGER)
 
 
 async def commit_offsets(cluster: ClusterClient, group_id: str, plan: Plan) -> None:

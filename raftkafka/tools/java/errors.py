@@ -98,20 +98,15 @@ def default_message(code: int) -> str:
     return _row(code)[1]
 
 
-def log_error(name: str, message: str, logger: str) -> None:
-    """Logs an error to stderr like Apache Kafka's tools, with the time, the exception and the logger, but no stack trace."""
-    print(f"{log_time()} ERROR {name}: {message}\n ({logger})", file=sys.stderr)
+def log(level: str, text: str, logger: str, error: str = "") -> None:
+    """Logs a line to stderr like Apache Kafka's tools. It starts with a timestamp such as `[2026-11-24 05:37:41,051]`.
 
-
-def log_time() -> str:
-    """Returns the timestamp of a log line, such as `[2026-11-24 05:37:41,051]`."""
+    `error` is printed on its own line, like a Java exception but without a stack trace.
+    """
     now = datetime.now().astimezone()
-    return f"[{now:%Y-%m-%d %H:%M:%S},{now.microsecond // 1000:03d}]"
-
-
-def log_warning(message: str, logger: str) -> None:
-    """Logs a warning to stderr like Apache Kafka's tools, with the time, the message and the logger."""
-    print(f"{log_time()} WARN {message} ({logger})", file=sys.stderr)
+    print(f"[{now:%Y-%m-%d %H:%M:%S},{now.microsecond // 1000:03d}] {level} {text} ({logger})", file=sys.stderr)
+    if error:
+        print(error, file=sys.stderr)
 
 
 def _row(code: int) -> tuple[str, str]:

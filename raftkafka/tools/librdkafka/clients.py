@@ -15,7 +15,6 @@ import math
 import re
 import signal
 import socket
-import sys
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from types import FrameType
@@ -27,7 +26,7 @@ from raftkafka.client.bootstrap import parse_bootstrap
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.tools.command_line.properties_file import librdkafka_settings, resolved
 from raftkafka.tools.errors import ToolError, UsageError
-from raftkafka.tools.java.errors import PACKAGE, default_message, exception_name, log_time
+from raftkafka.tools.java.errors import PACKAGE, default_message, exception_name, log
 from raftkafka.tools.java.settings import check_producer, check_values, may_be_idempotent
 
 if TYPE_CHECKING:
@@ -188,13 +187,6 @@ def end_on_sigterm() -> None:
         raise SystemExit(128 + number)
 
     signal.signal(signal.SIGTERM, end)
-
-
-def log(level: str, text: str, logger: str, error: str = "") -> None:
-    """Logs a line to stderr in the format of Apache Kafka's tools. `error` is printed on its own line, like a Java exception."""
-    print(f"{log_time()} {level} {text} ({logger})", file=sys.stderr)
-    if error:
-        print(error, file=sys.stderr)
 
 
 def java_error(error: KafkaError) -> str:

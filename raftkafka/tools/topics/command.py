@@ -13,7 +13,7 @@ from raftkafka.metadata.config_defs import TOPIC_DEFS
 from raftkafka.tools.admin import command_config, run_admin
 from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
 from raftkafka.tools.errors import UsageError
-from raftkafka.tools.java.errors import as_java_error, log_error
+from raftkafka.tools.java.errors import as_java_error, log
 from raftkafka.tools.topics.changes import alter_topics, create_topic, delete_topics, new_topic
 from raftkafka.tools.topics.descriptions import describe_topics, list_topics
 
@@ -94,7 +94,7 @@ def main(arguments: Sequence[str]) -> int:
             raise
         print(f"Error while executing topic command : {failure.message}")
         sys.stdout.flush()
-        log_error(failure.name, failure.message, LOGGER)
+        log("ERROR", f"{failure.named}\n", LOGGER)
         return 1
     return 0
 

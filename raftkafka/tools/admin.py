@@ -8,13 +8,15 @@ retries), `request.timeout.ms` (the limit for one response), and `security.proto
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping
-from typing import TypeVar
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from typing import Any, TypeVar
 
 import trio
 
+from raftkafka.base.errors import ErrorCode
+from raftkafka.base.ids import TopicPartition
 from raftkafka.client.bootstrap import parse_bootstrap
-from raftkafka.client.cluster import ClusterClient, open_cluster
+from raftkafka.client.cluster import ClusterClient, PartitionsUnavailable, open_cluster
 from raftkafka.client.security import ClientSecurity
 from raftkafka.tools.command_line.properties_file import read_properties, resolved
 from raftkafka.tools.errors import ToolError, UsageError
@@ -55,6 +57,30 @@ def run_admin(bootstrap: str, settings: Mapping[str, str] | None, work: Callable
 def command_config(path: str | None) -> dict[str, str]:
     """Returns the configs in a --command-config file, or none if `path` is None."""
     return {} if path is None else read_properties(path)
+
+
+async def results_from_leaders(
+    cluster: ClusterClient, partitions: Sequence[TopicPartition], build: Callable[[Sequence[TopicPartition]], object]
+) -> tuple[dict[TopicPartition, Any], dict[TopicPartition, int]]:
+    """Sends a request to each leader. Returns the results of the partitions that succeeded, and the error codes of the others."""
+    errors: dict[TopicPartition, int] = {}
+    try:
+        responses = await cluster.send_to_leaders(partitions, build)
+    except PartitionsUnavailable as unavailable:
+        responses = list(unavailable.responses)
+        errors.update(unavailable.partitions)
+    results = {}
+    for final, response in responses:
+        for topic in response.topics:
+            for each in topic.partitions:
+                partition = TopicPartition(topic.name, each.partition_index)
+                if partition not in final:
+                    continue
+                if each.error_code == ErrorCode.NONE:
+                    results[partition] = each
+                else:
+                    errors[partition] = each.error_code
+    return results, errors
 
 
 def _warn(reason: str) -> None:

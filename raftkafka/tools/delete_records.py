@@ -11,11 +11,10 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
-from raftkafka.client.cluster import ClusterClient, PartitionsUnavailable
+from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.delete_records import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
-from raftkafka.tools.admin import command_config, run_admin
+from raftkafka.tools.admin import command_config, results_from_leaders, run_admin
 from raftkafka.tools.command_line.input_files import parse_document, read_input_file
 from raftkafka.tools.command_line.options import OptionParser, value
 from raftkafka.tools.errors import ToolError
@@ -94,20 +93,10 @@ async def _delete(cluster: ClusterClient, offsets: Mapping[TopicPartition, int])
             topics=[DeleteRecordsTopic(name=name, partitions=its) for name, its in topics.items()], timeout_ms=REQUEST_TIMEOUT_MS
         )
 
-    lines: dict[TopicPartition, str] = {}
-    try:
-        responses = await cluster.send_to_leaders(list(offsets), build)
-    except PartitionsUnavailable as unavailable:
-        responses = list(unavailable.responses)
-        lines.update({each: f"error: {response_error(code).named}" for each, code in unavailable.partitions.items()})
-    for final, response in responses:
-        for topic in response.topics:
-            for each in topic.partitions:
-                partition = TopicPartition(topic.name, each.partition_index)
-                if partition in final:
-                    good = each.error_code == ErrorCode.NONE
-                    lines[partition] = f"low_watermark: {each.low_watermark}" if good else f"error: {response_error(each.error_code).named}"
+    results, errors = await results_from_leaders(cluster, list(offsets), build)
     print("Records delete operation completed:")
     for partition in in_hash_map_order(offsets, partition_hash):
-        if partition in lines:
-            print(f"partition: {partition}\t{lines[partition]}")
+        if partition in results:
+            print(f"partition: {partition}\tlow_watermark: {results[partition].low_watermark}")
+        elif partition in errors:
+            print(f"partition: {partition}\terror: {response_error(errors[partition]).named}")

@@ -11,14 +11,14 @@ import re
 import sys
 from collections.abc import Callable, Sequence
 
-from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import INTERNAL_TOPICS, TopicPartition
 from raftkafka.client.bootstrap import parse_bootstrap
-from raftkafka.client.cluster import ClusterClient, PartitionsUnavailable
+from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.api_keys import ApiKey
-from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
-from raftkafka.tools.admin import command_config, run_admin
+from raftkafka.protocol.messages.list_offsets import ListOffsetsRequest
+from raftkafka.tools.admin import command_config, results_from_leaders, run_admin
 from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
+from raftkafka.tools.consumer_groups.log_offsets import offsets_request
 from raftkafka.tools.errors import ToolError, UsageError
 from raftkafka.tools.java.errors import as_java_error, response_error
 from raftkafka.tools.java.lists import split
@@ -121,35 +121,14 @@ async def _offsets_of(cluster: ClusterClient, partitions: Sequence[TopicPartitio
     """Returns the offset of each partition. Partitions with an error are reported on stderr and omitted."""
 
     def build(requested: Sequence[TopicPartition]) -> ListOffsetsRequest:
-        topics: dict[str, list[ListOffsetsPartition]] = {}
-        for each in requested:
-            topics.setdefault(each.topic, []).append(ListOffsetsPartition(partition_index=each.partition, timestamp=timestamp))
-        return ListOffsetsRequest(
-            replica_id=-1,
-            topics=[ListOffsetsTopic(name=name, partitions=its) for name, its in topics.items()],
-            timeout_ms=REQUEST_TIMEOUT_MS,
-        )
+        request = offsets_request(requested, timestamp)
+        request.timeout_ms = REQUEST_TIMEOUT_MS
+        return request
 
-    errors: dict[TopicPartition, int] = {}
-    try:
-        responses = await cluster.send_to_leaders(partitions, build)
-    except PartitionsUnavailable as unavailable:
-        responses = list(unavailable.responses)
-        errors.update(unavailable.partitions)
-    offsets: dict[TopicPartition, int] = {}
-    for final, response in responses:
-        for topic in response.topics:
-            for each in topic.partitions:
-                partition = TopicPartition(topic.name, each.partition_index)
-                if partition not in final:
-                    continue
-                if each.error_code != ErrorCode.NONE:
-                    errors[partition] = each.error_code
-                offsets[partition] = each.offset
+    results, errors = await results_from_leaders(cluster, partitions, build)
     for partition, code in sorted(errors.items()):
-        offsets.pop(partition, None)
         print(f"Skip getting offsets for topic-partition {partition} due to error: {response_error(code).named}", file=sys.stderr)
-    return offsets
+    return {partition: result.offset for partition, result in results.items()}
 
 
 def _parse_time(text: str) -> int:

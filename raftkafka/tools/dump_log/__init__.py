@@ -12,10 +12,12 @@ records (their type and version are printed); batches older than format version 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 
 from raftkafka.base.errors import CorruptRecord, DecodeError
 from raftkafka.base.formats import NewerFormat
 from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
+from raftkafka.tools.coordinator_json import KEY_CLASSES, SHARE_STATE_KEY_CLASSES, TRANSACTION_KEY_CLASSES
 from raftkafka.tools.dump_log import decoders
 from raftkafka.tools.dump_log.dump import DEFAULT_MAX_MESSAGE_BYTES, DumpPlan, dump_files
 from raftkafka.tools.dump_log.segments import NO_LIMIT, SegmentView
@@ -113,11 +115,11 @@ def main(arguments: Sequence[str]) -> int:
 
 def _decoder(options: Options) -> decoders.RecordDecoder:
     if options.has("offsets-decoder"):
-        return decoders.decode_offsets
+        return partial(decoders.decode_coordinator_record, KEY_CLASSES)
     if options.has("transaction-log-decoder"):
-        return decoders.decode_transaction
+        return partial(decoders.decode_coordinator_record, TRANSACTION_KEY_CLASSES)
     if options.has("share-group-state-decoder"):
-        return decoders.decode_share_state
+        return partial(decoders.decode_coordinator_record, SHARE_STATE_KEY_CLASSES)
     if options.has("cluster-metadata-decoder"):
         return decoders.decode_kraft_metadata
     return decoders.plain_decoder(_field_decoder(options, "key-decoder-class"), _field_decoder(options, "value-decoder-class"))

@@ -12,9 +12,7 @@ from raftkafka.base.errors import CorruptRecord, DecodeError
 from raftkafka.protocol import json_form
 from raftkafka.storage.record_batch import Record
 from raftkafka.tools.coordinator_json import (
-    KEY_CLASSES,
-    SHARE_STATE_KEY_CLASSES,
-    TRANSACTION_KEY_CLASSES,
+    Classes,
     UnknownRecordType,
     key_json,
     value_json,
@@ -45,21 +43,6 @@ def plain_decoder(key_decoder: FieldDecoder, value_decoder: FieldDecoder) -> Rec
     return decode
 
 
-def decode_offsets(record: Record) -> tuple[str | None, str | None]:
-    """Decodes a record of `__consumer_offsets`."""
-    return _decode_coordinator_record(record, KEY_CLASSES)
-
-
-def decode_transaction(record: Record) -> tuple[str | None, str | None]:
-    """Decodes a record of `__transaction_state`."""
-    return _decode_coordinator_record(record, TRANSACTION_KEY_CLASSES)
-
-
-def decode_share_state(record: Record) -> tuple[str | None, str | None]:
-    """Decodes a record of `__share_group_state`."""
-    return _decode_coordinator_record(record, SHARE_STATE_KEY_CLASSES)
-
-
 def decode_kraft_metadata(record: Record) -> tuple[str | None, str | None]:
     """Decodes the type and version of a record in Apache Kafka's metadata log. Its fields are printed in hexadecimal."""
     try:
@@ -74,7 +57,8 @@ def decode_kraft_metadata(record: Record) -> tuple[str | None, str | None]:
     return None, json_form.compact({"type": _KRAFT_TYPES.get(number, str(number)), "version": version, "hex": data})
 
 
-def _decode_coordinator_record(record: Record, classes: Mapping[int, tuple[type, type]]) -> tuple[str | None, str | None]:
+def decode_coordinator_record(classes: Classes, record: Record) -> tuple[str | None, str | None]:
+    """Decodes a record of `__consumer_offsets`, `__transaction_state` or `__share_group_state`, given the classes of that topic."""
     if record.key is None:
         raise CorruptRecord(f"Failed to decode message at offset {record.offset} using the specified decoder (message had a missing key)")
     try:

@@ -57,10 +57,7 @@ def main(arguments: Sequence[str]) -> int:
     if options.has("reject") and options.has("release"):
         raise UsageError("At most one of --reject and --release may be specified.")
     settings, topic = _settings(options), options.required("topic")
-    try:
-        formatter = make_formatter(options.text("formatter") or DEFAULT_FORMATTER, formatter_properties(options))
-    except KeyError:
-        raise UsageError(f"{options.text('formatter')}: this tool supports only Kafka's built-in formatters.") from None
+    formatter = make_formatter(options.text("formatter") or DEFAULT_FORMATTER, formatter_properties(options))
     check_bootstrap(settings["bootstrap.servers"])
     run = _Run(options, formatter)
     startup_failure = startup_error(settings, topic)

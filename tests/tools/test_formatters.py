@@ -10,6 +10,7 @@ from confluent_kafka import Message
 from raftkafka.group.records import CommittedOffset, GroupMetadata, group_record, offset_record
 from raftkafka.tools.console_consumer.deserializers import FormatError, SerializationError, deserializer
 from raftkafka.tools.console_consumer.formatters import make_formatter, shows_only_values
+from raftkafka.tools.errors import UsageError
 
 DEFAULT = "org.apache.kafka.tools.consumer.DefaultMessageFormatter"
 
@@ -64,7 +65,7 @@ def test_internal_topic_formatters_print_json_and_skip_other_types() -> None:
 
 def test_unknown_formatter_is_rejected() -> None:
     assert make_formatter("org.apache.kafka.tools.consumer.NoOpMessageFormatter", {})(message()) == b""
-    with pytest.raises(KeyError):
+    with pytest.raises(UsageError):
         make_formatter("my.Formatter", {})
 
 

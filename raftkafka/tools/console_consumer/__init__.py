@@ -20,7 +20,6 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Topic
 from raftkafka.tools.console_consumer.command_line import PARSER, CommandLine, read_command_line
 from raftkafka.tools.console_consumer.deserializers import FormatError
 from raftkafka.tools.console_consumer.formatters import Formatter, make_formatter, null_literal, shows_only_values
-from raftkafka.tools.errors import UsageError
 from raftkafka.tools.java.errors import log
 from raftkafka.tools.librdkafka.clients import (
     check_bootstrap,
@@ -54,10 +53,7 @@ _TRANSIENT_ERRORS = frozenset(
 def main(arguments: Sequence[str]) -> int:
     """Consumes until a limit is reached. Returns 1 if a record cannot be formatted."""
     command = read_command_line(PARSER.parse(arguments))
-    try:
-        formatter = make_formatter(command.formatter, command.formatter_properties)
-    except KeyError:
-        raise UsageError(f"{command.formatter}: this tool supports only Kafka's built-in formatters.") from None
+    formatter = make_formatter(command.formatter, command.formatter_properties)
     check_bootstrap(command.settings["bootstrap.servers"])
     startup_failure = startup_error(command.settings, command.topic)
     if startup_failure is not None:

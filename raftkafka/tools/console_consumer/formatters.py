@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterable, Mapping
 from confluent_kafka import TIMESTAMP_CREATE_TIME, TIMESTAMP_LOG_APPEND_TIME, Message
 
 from raftkafka.tools.console_consumer.deserializers import Deserializer, FormatError, SerializationError, deserializer
+from raftkafka.tools.errors import UsageError
 
 PACKAGE = "org.apache.kafka.tools.consumer."
 DEFAULT_FORMATTER = PACKAGE + "DefaultMessageFormatter"
@@ -28,7 +29,7 @@ _COLUMNS = ("timestamp", "partition", "offset", "delivery", "epoch", "headers", 
 
 
 def make_formatter(class_name: str, properties: Mapping[str, str]) -> Formatter:
-    """Returns the formatter for a class name, including names from before Kafka 4. Raises `KeyError` for an unknown class."""
+    """Returns the formatter for a class name, including names from before Kafka 4. Raises `UsageError` for an unknown class."""
     name = class_name
     for package in (PACKAGE, *_OLD_PACKAGES):
         name = name.removeprefix(package)
@@ -41,7 +42,7 @@ def make_formatter(class_name: str, properties: Mapping[str, str]) -> Formatter:
             from raftkafka.tools.console_consumer.internal_topics import internal_topic_formatter
 
             return internal_topic_formatter(name)
-    raise KeyError(class_name)
+    raise UsageError(f"{class_name}: this tool supports only Kafka's built-in formatters.")
 
 
 def shows_only_values(class_name: str, properties: Mapping[str, str]) -> bytes | None:

@@ -126,8 +126,4 @@ def _decoder(options: Options) -> decoders.RecordDecoder:
 
 
 def _field_decoder(options: Options, name: str) -> decoders.FieldDecoder:
-    class_name = options.text(name) or decoders.DEFAULT_DECODER
-    try:
-        return decoders.field_decoder(class_name)
-    except KeyError:
-        raise ToolError(f"Failed to load decoder class {class_name}: this tool supports {', '.join(decoders.DECODER_NAMES)}.") from None
+    return decoders.field_decoder(options.text(name) or decoders.DEFAULT_DECODER)

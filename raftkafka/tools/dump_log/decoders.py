@@ -17,6 +17,7 @@ from raftkafka.tools.coordinator_json import (
     key_json,
     value_json,
 )
+from raftkafka.tools.errors import ToolError
 
 RecordDecoder = Callable[[Record], tuple[str | None, str | None]]
 FieldDecoder = Callable[[bytes], str]
@@ -27,10 +28,13 @@ _PACKAGES = ("org.apache.kafka.tools.api.", "kafka.serializer.")
 
 
 def field_decoder(class_name: str) -> FieldDecoder:
-    """Returns the decoder for a Kafka class name. Raises `KeyError` for an unknown class."""
+    """Returns the decoder for a Kafka class name. Raises `ToolError` for an unknown class."""
+    name = class_name
     for package in _PACKAGES:
-        class_name = class_name.removeprefix(package)
-    return _FIELD_DECODERS[class_name]
+        name = name.removeprefix(package)
+    if name not in _FIELD_DECODERS:
+        raise ToolError(f"Failed to load decoder class {class_name}: this tool supports {', '.join(_FIELD_DECODERS)}.")
+    return _FIELD_DECODERS[name]
 
 
 def plain_decoder(key_decoder: FieldDecoder, value_decoder: FieldDecoder) -> RecordDecoder:
@@ -92,10 +96,7 @@ _FIELD_DECODERS: Mapping[str, FieldDecoder] = {
     "IntegerDecoder": _number(">i"),
     "LongDecoder": _number(">q"),
 }
-
-
-DECODER_NAMES = tuple(_FIELD_DECODERS)
-"""The class names of the key and value decoders, without their package."""
+"""The key and value decoders by class name, without their package."""
 
 
 def _unsigned_varint(data: bytes, position: int, what: str) -> tuple[int, int]:

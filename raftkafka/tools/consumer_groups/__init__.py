@@ -22,7 +22,7 @@ from raftkafka.tools.command_line.options import Options
 from raftkafka.tools.consumer_groups.deleting import delete_groups, delete_offsets
 from raftkafka.tools.consumer_groups.describing import describe
 from raftkafka.tools.consumer_groups.failure import CommandFailed, print_error
-from raftkafka.tools.consumer_groups.listing import list_filter, list_groups
+from raftkafka.tools.consumer_groups.listing import list_groups
 from raftkafka.tools.consumer_groups.options import PARSER, check, long_value
 from raftkafka.tools.consumer_groups.regex import describe_regex
 from raftkafka.tools.consumer_groups.resetting import reset_offsets
@@ -48,8 +48,7 @@ def main(arguments: Sequence[str]) -> int:
 
 async def _run(cluster: ClusterClient, options: Options) -> None:
     if options.has("list"):
-        wanted = list_filter(options)
-        await list_groups(cluster, wanted)
+        await list_groups(cluster, options)
     elif options.has("describe"):
         await describe(cluster, options)
     elif options.has("delete"):

@@ -12,7 +12,7 @@ from raftkafka.protocol.messages.delete_groups import DeleteGroupsRequest
 from raftkafka.protocol.messages.offset_delete import OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic
 from raftkafka.tools.command_line.options import Options
 from raftkafka.tools.consumer_groups.failure import print_error
-from raftkafka.tools.consumer_groups.groups import listed_groups
+from raftkafka.tools.consumer_groups.groups import selected_groups
 from raftkafka.tools.consumer_groups.scopes import known_topics, split_topics
 from raftkafka.tools.java.errors import default_message, response_error
 from raftkafka.tools.java.order import in_hash_map_order, string_hash
@@ -29,10 +29,7 @@ _OF_PARTITIONS = (ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC, ErrorCode.TOPIC_AUTHORIZA
 
 async def delete_groups(cluster: ClusterClient, options: Options) -> None:
     """Deletes the groups and prints the result for each."""
-    if options.has("all-groups"):
-        names = [group.group_id for group in await listed_groups(cluster)]
-    else:
-        names = options.texts("group")
+    names = await selected_groups(cluster, options)
     failed: dict[str, str] = {}
     for name in in_hash_map_order(names, string_hash):
         try:

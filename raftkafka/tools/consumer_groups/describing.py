@@ -13,7 +13,16 @@ from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest
 from raftkafka.tools.command_line.options import Options
 from raftkafka.tools.consumer_groups.failure import print_error, raise_for
-from raftkafka.tools.consumer_groups.groups import DEAD, EMPTY, Committed, Group, Member, committed_offsets, listed_groups, required_group
+from raftkafka.tools.consumer_groups.groups import (
+    DEAD,
+    EMPTY,
+    Committed,
+    Group,
+    Member,
+    committed_offsets,
+    required_group,
+    selected_groups,
+)
 from raftkafka.tools.consumer_groups.log_offsets import LATEST, leaderless_partitions, log_offsets
 
 MISSING = "-"
@@ -41,10 +50,7 @@ class OffsetRow:
 
 async def describe(cluster: ClusterClient, options: Options) -> None:
     """Prints the selected groups, sorted by name."""
-    if options.has("all-groups"):
-        names = [group.group_id for group in await listed_groups(cluster)]
-    else:
-        names = options.texts("group")
+    names = await selected_groups(cluster, options)
     groups = [await required_group(cluster, name) for name in sorted(dict.fromkeys(names))]
     verbose = options.has("verbose")
     if options.has("members"):

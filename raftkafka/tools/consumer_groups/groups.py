@@ -23,6 +23,7 @@ from raftkafka.protocol.messages.consumer_protocol import ConsumerProtocolAssign
 from raftkafka.protocol.messages.describe_groups import DescribedGroup, DescribeGroupsRequest
 from raftkafka.protocol.messages.list_groups import ListedGroup, ListGroupsRequest
 from raftkafka.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup
+from raftkafka.tools.command_line.options import Options
 from raftkafka.tools.consumer_groups.failure import raise_for, request_failure
 from raftkafka.tools.java.order import in_hash_map_order, string_hash
 
@@ -75,6 +76,13 @@ async def listed_groups(cluster: ClusterClient, *, states: Sequence[str] = (), t
     """Returns the consumer groups of all coordinators, in the order of Apache Kafka's tools."""
     found = await all_groups(cluster, states=states, types=types or ("Classic", "Consumer"))
     return [group for group in found if group.protocol_type in ("", "consumer")]
+
+
+async def selected_groups(cluster: ClusterClient, options: Options) -> list[str]:
+    """Returns the ids of the groups that --group or --all-groups selects."""
+    if options.has("all-groups"):
+        return [group.group_id for group in await listed_groups(cluster)]
+    return options.texts("group")
 
 
 async def all_groups(cluster: ClusterClient, *, states: Sequence[str] = (), types: Sequence[str] = ()) -> list[ListedGroup]:

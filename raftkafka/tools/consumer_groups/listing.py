@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import attrs
-
 from raftkafka.base.tables import padded, widest
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.tools.command_line.options import Options
@@ -15,30 +13,12 @@ _TYPES = ("Consumer", "Classic")
 _NAME_WIDTH, _NAME_ROOM, _COLUMN_WIDTH = 15, 10, 20
 
 
-@attrs.frozen(kw_only=True)
-class ListFilter:
-    """The filters of --list, and the columns to print besides the name."""
-
-    states: tuple[str, ...]
-    types: tuple[str, ...]
-    with_state: bool
-    with_type: bool
-
-
-def list_filter(options: Options) -> ListFilter:
-    """Parses the options of --list. Raises `UsageError` for an unknown state or type."""
-    return ListFilter(
-        states=chosen(options.text("state"), _STATES, "state list"),
-        types=chosen(options.text("type"), _TYPES, "types list"),
-        with_state=options.has("state"),
-        with_type=options.has("type"),
-    )
-
-
-async def list_groups(cluster: ClusterClient, wanted: ListFilter) -> None:
-    """Prints the groups."""
-    groups = await listed_groups(cluster, states=wanted.states, types=wanted.types)
-    if not wanted.with_state and not wanted.with_type:
+async def list_groups(cluster: ClusterClient, options: Options) -> None:
+    """Prints the groups. Raises `UsageError` for an unknown state or type."""
+    states = chosen(options.text("state"), _STATES, "state list")
+    types = chosen(options.text("type"), _TYPES, "types list")
+    groups = await listed_groups(cluster, states=states, types=types)
+    if not options.has("state") and not options.has("type"):
         for group in groups:
             print(group.group_id)
         return
@@ -47,7 +27,7 @@ async def list_groups(cluster: ClusterClient, wanted: ListFilter) -> None:
         ("GROUP", "TYPE", "STATE"),
         *((group.group_id, (group.group_type or "unknown").capitalize(), group.group_state) for group in groups),
     ]
-    hidden = [column for column, is_shown in enumerate((True, wanted.with_type, wanted.with_state)) if not is_shown]
+    hidden = [column for column, is_shown in enumerate((True, options.has("type"), options.has("state"))) if not is_shown]
     print(*padded(rows, widths, without=hidden), sep="\n")
 
 

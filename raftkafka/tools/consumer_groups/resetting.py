@@ -18,7 +18,7 @@ from raftkafka.protocol.messages.offset_commit import OffsetCommitRequest, Offse
 from raftkafka.tools.command_line.input_files import IO_EXCEPTION, read_input_file
 from raftkafka.tools.command_line.options import Options
 from raftkafka.tools.consumer_groups.failure import print_error, request_failure
-from raftkafka.tools.consumer_groups.groups import EMPTY, Committed, committed_offsets, described_group, listed_groups
+from raftkafka.tools.consumer_groups.groups import EMPTY, Committed, committed_offsets, described_group, selected_groups
 from raftkafka.tools.consumer_groups.log_offsets import EARLIEST, LATEST, log_offsets
 from raftkafka.tools.consumer_groups.offset_plan import Plan, plan_as_csv, plan_from_csv
 from raftkafka.tools.consumer_groups.options import SCENARIOS, long_value
@@ -36,10 +36,7 @@ _COORDINATOR_MOVES = (ErrorCode.NOT_COORDINATOR, ErrorCode.COORDINATOR_NOT_AVAIL
 
 async def reset_offsets(cluster: ClusterClient, options: Options) -> None:
     """Prints the plan. With --execute it commits the new offsets first."""
-    if options.has("all-groups"):
-        names = [group.group_id for group in await listed_groups(cluster)]
-    else:
-        names = options.texts("group")
+    names = await selected_groups(cluster, options)
     plans: dict[str, Plan] = {}
     for group_id in in_hash_map_order(names, string_hash):
         group = await described_group(cluster, group_id)

@@ -10,7 +10,7 @@ import sys
 from collections.abc import Mapping, Sequence
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.base.ids import TopicPartition
+from raftkafka.base.ids import TopicPartition, partitions_by_topic
 from raftkafka.base.repeated import repeated
 from raftkafka.base.text_files import parse_json
 from raftkafka.client.cluster import ClusterClient
@@ -134,12 +134,10 @@ async def _elect(
     cluster: ClusterClient, election: str, partitions: Sequence[TopicPartition] | None
 ) -> dict[TopicPartition, JavaError | None]:
     """Runs the elections and returns the error of each partition, or None if a leader was elected."""
-    topics: dict[str, TopicPartitions] = {}
-    for topic, number in partitions or ():
-        topics.setdefault(topic, TopicPartitions(topic=topic, partitions=[])).partitions.append(number)
+    topics = [TopicPartitions(topic=topic, partitions=numbers) for topic, numbers in partitions_by_topic(partitions or ()).items()]
     request = ElectLeadersRequest(
         election_type=_ELECTION_TYPES[election],
-        topic_partitions=None if partitions is None else list(topics.values()),
+        topic_partitions=None if partitions is None else topics,
         timeout_ms=_ELECTION_TIMEOUT_MS,
     )
     response = await cluster.send_to_controller(request)

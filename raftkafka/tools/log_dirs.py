@@ -7,13 +7,13 @@ Sources: the output of Apache Kafka 4.3.1's kafka-log-dirs; KIP-113.
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
+from raftkafka.protocol.json_form import compact
 from raftkafka.protocol.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResult
 from raftkafka.tools.admin import command_config, run_admin
 from raftkafka.tools.command_line.options import OptionParser, flag, value
@@ -77,7 +77,7 @@ async def _describe(cluster: ClusterClient, *, topics: Sequence[str], broker_ids
         raise_for_error(response.error_code)
         directories[broker_id] = response.results
     print(f"Received log directory information from brokers {_joined(requested)}")
-    print(json.dumps(_as_json(directories, topics), separators=(",", ":"), ensure_ascii=False))
+    print(compact(_as_json(directories, topics)))
 
 
 def _joined(broker_ids: Sequence[int]) -> str:

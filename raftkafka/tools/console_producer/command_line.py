@@ -114,9 +114,7 @@ class CommandLine:
 def read_command_line(options: Options) -> CommandLine:
     """Validates the options. Like Apache Kafka's tool, it prints deprecation warnings to stdout."""
     options.require("topic")
-    bootstrap = options.text("bootstrap-server")
-    if bootstrap is None:
-        raise UsageError('Missing required argument "[bootstrap-server]"')
+    bootstrap = options.required("bootstrap-server")
     _check_old_names(options)
     return CommandLine(
         topic=options.required("topic"),

@@ -41,10 +41,10 @@ class LineReader:
         """Yields one record per line. Raises `ReaderError` for a line that lacks a required separator."""
         if not self.parse_key and not self.parse_headers:
             for line in lines:
-                yield LineRecord(key=None, value=self._bytes(_without_end(line)), headers=[])
+                yield LineRecord(key=None, value=self._bytes(line.removesuffix("\n")), headers=[])
             return
         for number, line in enumerate(lines, 1):
-            yield self._record(_without_end(line), number)
+            yield self._record(line.removesuffix("\n"), number)
 
     def _record(self, line: str, number: int) -> LineRecord:
         headers, position = self._part(
@@ -132,7 +132,3 @@ def _check_different(reader: LineReader) -> None:
 
 def _is_true(properties: Mapping[str, str], name: str) -> bool:
     return properties.get(name, "").strip().lower() == "true"
-
-
-def _without_end(line: str) -> str:
-    return line[:-1] if line.endswith("\n") else line

@@ -17,6 +17,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import TypeVar
 
 from raftkafka.base.ids import TopicPartition
+from raftkafka.coordinator.partitions import java_string_hash
 
 K = TypeVar("K")
 
@@ -26,11 +27,7 @@ DEFAULT_CAPACITY = 16
 
 def string_hash(text: str) -> int:
     """Returns Java's String.hashCode as an unsigned 32-bit number."""
-    encoded = text.encode("utf-16-be", "surrogatepass")
-    result = 0
-    for index in range(0, len(encoded), 2):
-        result = (31 * result + (encoded[index] << 8 | encoded[index + 1])) & _MASK
-    return result
+    return java_string_hash(text) & _MASK
 
 
 def integer_hash(number: int) -> int:

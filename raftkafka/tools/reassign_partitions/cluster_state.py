@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 import attrs
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.base.ids import TopicPartition
+from raftkafka.base.ids import TopicPartition, partitions_by_topic
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.describe_log_dirs import DescribableLogDirTopic, DescribeLogDirsRequest
 from raftkafka.protocol.messages.list_partition_reassignments import ListPartitionReassignmentsRequest
@@ -113,7 +113,5 @@ async def current_directories(cluster: ClusterClient, replicas: Iterable[Replica
 
 
 def _topics(replicas: Sequence[Replica]) -> list[DescribableLogDirTopic]:
-    topics: dict[str, DescribableLogDirTopic] = {}
-    for replica in replicas:
-        topics.setdefault(replica.topic, DescribableLogDirTopic(topic=replica.topic, partitions=[])).partitions.append(replica.partition)
-    return list(topics.values())
+    by_topic = partitions_by_topic((replica.topic, replica.partition) for replica in replicas)
+    return [DescribableLogDirTopic(topic=topic, partitions=numbers) for topic, numbers in by_topic.items()]

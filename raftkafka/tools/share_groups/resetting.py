@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.base.tables import padded, widest
 from raftkafka.client.cluster import ClusterClient
@@ -67,5 +66,4 @@ async def _alter(cluster: ClusterClient, group_id: str, plan: Mapping[TopicParti
     raise_for(response.error_code, response.error_message)
     for result in response.responses:
         for partition in result.partitions:
-            if partition.error_code != ErrorCode.NONE:
-                raise_for(partition.error_code, partition.error_message)
+            raise_for(partition.error_code, partition.error_message)

@@ -15,7 +15,7 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.describe_producers import ProducerState
-from raftkafka.tools.java.errors import JavaError, exception_name, response_error
+from raftkafka.tools.java.errors import JavaError, exception_name, raise_for_error
 from raftkafka.tools.java.order import in_hash_map_order, long_hash, partition_hash
 from raftkafka.tools.transactions.describing import print_rows
 from raftkafka.tools.transactions.queries import list_by_coordinator, on_failure, producers_of, transaction_state_of
@@ -77,8 +77,7 @@ async def _partitions(cluster: ClusterClient, search: HangingSearch) -> list[Top
         topics = [topic for topic in topics if not topic.is_internal]
     with on_failure(f"Failed to describe {len(topics)} topics"):
         for topic in topics:
-            if topic.error_code != ErrorCode.NONE:
-                raise response_error(topic.error_code)
+            raise_for_error(topic.error_code)
     return [
         TopicPartition(topic.name or "", each.partition_index)
         for topic in topics

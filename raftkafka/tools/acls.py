@@ -250,7 +250,7 @@ def _principals(options: Options, name: str) -> list[str]:
 async def _add(cluster: ClusterClient, options: Options, resources: Sequence[Resource]) -> None:
     if not resources:
         raise UsageError(_NO_RESOURCE)
-    existing = await _describe_acls(cluster, _describe_request(_EVERYTHING))
+    existing = await _describe_acls(cluster, _EVERYTHING)
     creations = []
     for resource, entries in _requested_acls(options, resources).items():
         old = [entry for entry in entries if entry in existing.get(resource, {})]
@@ -289,7 +289,7 @@ async def _remove(cluster: ClusterClient, options: Options, resources: Sequence[
 async def _list(cluster: ClusterClient, options: Options, resources: Sequence[Resource]) -> None:
     acls: Acls = {}
     for resource in resources or [_EVERYTHING]:
-        for found, entries in (await _describe_acls(cluster, _describe_request(resource))).items():
+        for found, entries in (await _describe_acls(cluster, resource)).items():
             acls.setdefault(found, {}).update(entries)
     if not options.has("principal"):
         _print(acls)
@@ -303,17 +303,14 @@ async def _list(cluster: ClusterClient, options: Options, resources: Sequence[Re
 _EVERYTHING = Resource(AclResource.ANY, "", Pattern.ANY)
 
 
-def _describe_request(resource: Resource) -> DescribeAclsRequest:
-    return DescribeAclsRequest(
+async def _describe_acls(cluster: ClusterClient, resource: Resource) -> Acls:
+    request = DescribeAclsRequest(
         resource_type_filter=resource.kind,
         resource_name_filter=resource.name or None,
         pattern_type_filter=resource.pattern,
         operation=Operation.ANY,
         permission_type=Permission.ANY,
     )
-
-
-async def _describe_acls(cluster: ClusterClient, request: DescribeAclsRequest) -> Acls:
     response = await cluster.send(request)
     raise_for_error(response.error_code, response.error_message)
     return {

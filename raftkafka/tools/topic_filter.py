@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import re
 
-from raftkafka.base.ids import INTERNAL_TOPICS
 from raftkafka.tools.java.errors import JavaError
 
 
@@ -23,6 +22,6 @@ class TopicFilter:
         except re.error:
             raise JavaError("java.lang.RuntimeException", f"{text} is an invalid regex.") from None
 
-    def allows(self, topic: str, *, exclude_internal: bool = False) -> bool:
-        """Returns whether the topic matches. With `exclude_internal`, internal topics never match."""
-        return self._pattern.fullmatch(topic) is not None and not (exclude_internal and topic in INTERNAL_TOPICS)
+    def allows(self, topic: str) -> bool:
+        """Returns whether the topic matches."""
+        return self._pattern.fullmatch(topic) is not None

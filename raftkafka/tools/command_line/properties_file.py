@@ -25,8 +25,6 @@ _RENAMED: Mapping[str, tuple[str, int]] = {
     "receive.buffer.bytes": ("socket.receive.buffer.bytes", 1),
     "max.request.size": ("message.max.bytes", 1),
     "buffer.memory": ("queue.buffering.max.kbytes", 1024),
-    "socket.connection.setup.timeout.ms": ("socket.connection.setup.timeout.ms", 1),
-    "request.timeout.ms": ("request.timeout.ms", 1),
 }
 """Maps a Java key to librdkafka's key and to the divisor that converts its unit."""
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 import attrs
 
@@ -107,8 +107,9 @@ async def replica_log_dirs(cluster: ClusterClient, replicas: Iterable[Replica]) 
     return found
 
 
-async def current_directories(cluster: ClusterClient, replicas: Iterable[Replica]) -> dict[Replica, str]:
-    """Returns the current log directory of each replica that has one."""
+async def current_directories(cluster: ClusterClient, assignment: Mapping[TopicPartition, Sequence[int]]) -> dict[Replica, str]:
+    """Returns the current log directory of each assigned replica that has one."""
+    replicas = [Replica(broker_id, *partition) for partition, broker_ids in assignment.items() for broker_id in broker_ids]
     return {replica: place.current for replica, place in (await replica_log_dirs(cluster, replicas)).items() if place.current is not None}
 
 

@@ -26,7 +26,7 @@ from raftkafka.tools.reassign_partitions.cluster_state import (
 from raftkafka.tools.reassign_partitions.directory_moves import start_directory_moves
 from raftkafka.tools.reassign_partitions.failure import Terse
 from raftkafka.tools.reassign_partitions.options import long_value
-from raftkafka.tools.reassign_partitions.plan_json import Plan, Replica, check_executable, parse_plan, plan_as_json
+from raftkafka.tools.reassign_partitions.plan_json import check_executable, parse_plan, plan_as_json
 from raftkafka.tools.reassign_partitions.throttles import proposed_moves, throttle_log_dirs, throttle_moves
 
 _REASSIGNMENT_IN_PROGRESS = (
@@ -59,7 +59,8 @@ async def execute(cluster: ClusterClient, options: Options) -> None:
     if between_directories >= 0:
         await throttle_log_dirs(cluster, (replica.broker_id for replica in plan.log_dirs), between_directories)
     await _start(cluster, proposed, may_change_factor=not options.has("disallow-replication-factor-change"))
-    await _start_directories(cluster, plan, timeout_ms=timeout_ms)
+    if plan.log_dirs:
+        await start_directory_moves(cluster, plan.log_dirs, timeout_ms=timeout_ms)
 
 
 async def alter_reassignments(
@@ -92,8 +93,7 @@ async def _check_brokers(cluster: ClusterClient, proposed: Mapping[TopicPartitio
 
 
 async def _print_current(cluster: ClusterClient, current: Mapping[TopicPartition, Sequence[int]]) -> None:
-    replicas = [Replica(broker_id, *partition) for partition, its_replicas in current.items() for broker_id in its_replicas]
-    directories = await current_directories(cluster, replicas)
+    directories = await current_directories(cluster, current)
     print(f"Current partition replica assignment\n\n{plan_as_json(current, directories)}\n")
     print("Save this to use as the --reassignment-json-file option during rollback")
 
@@ -105,8 +105,3 @@ async def _start(cluster: ClusterClient, proposed: Mapping[TopicPartition, Seque
         raise Terse("\n".join(["Error reassigning partition(s):", *lines]))
     named = ",".join(map(str, sorted(proposed)))
     print(f"Successfully started partition reassignment{'' if len(proposed) == 1 else 's'} for {named}")
-
-
-async def _start_directories(cluster: ClusterClient, plan: Plan, *, timeout_ms: int) -> None:
-    if plan.log_dirs:
-        await start_directory_moves(cluster, plan.log_dirs, timeout_ms=timeout_ms)

@@ -13,7 +13,7 @@ from raftkafka.tools.command_line.input_files import read_input_file
 from raftkafka.tools.command_line.options import Options
 from raftkafka.tools.errors import ToolError
 from raftkafka.tools.reassign_partitions.cluster_state import current_directories, replicas_of_topics
-from raftkafka.tools.reassign_partitions.plan_json import Replica, parse_brokers, parse_topics, plan_as_json
+from raftkafka.tools.reassign_partitions.plan_json import parse_brokers, parse_topics, plan_as_json
 
 
 async def generate(cluster: ClusterClient, options: Options) -> None:
@@ -24,9 +24,7 @@ async def generate(cluster: ClusterClient, options: Options) -> None:
     current = await replicas_of_topics(cluster, topics)
     brokers = await _usable(cluster, chosen, with_racks=not options.has("disable-rack-aware"))
     proposed = _proposed(topics, current, brokers)
-    directories = await current_directories(
-        cluster, [Replica(broker_id, *partition) for partition, replicas in current.items() for broker_id in replicas]
-    )
+    directories = await current_directories(cluster, current)
     print(f"Current partition replica assignment\n{plan_as_json(current, directories)}\n")
     print(f"Proposed partition reassignment configuration\n{plan_as_json(proposed, {})}")
 

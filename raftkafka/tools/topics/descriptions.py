@@ -62,13 +62,12 @@ async def topic_names(cluster: ClusterClient, *, exclude_internal: bool = False)
 
 async def matching_topics(cluster: ClusterClient, options: Options) -> list[str]:
     """Returns the topics that match `--topic`, or all topics. No match is an error, except with `--if-exists` or `--list`."""
-    exclude_internal = options.has("exclude-internal")
-    names = await topic_names(cluster, exclude_internal=exclude_internal)
+    names = await topic_names(cluster, exclude_internal=options.has("exclude-internal"))
     expression = options.text("topic")
     if expression is None:
         return names
     wanted = TopicFilter(expression)
-    found = [name for name in names if wanted.allows(name, exclude_internal=exclude_internal)]
+    found = [name for name in names if wanted.allows(name)]
     if expression and not found and not options.has("if-exists") and not options.has("list"):
         raise JavaError(ILLEGAL_ARGUMENT, f"Topic '{expression}' does not exist as expected")
     return found

@@ -13,7 +13,7 @@ from raftkafka.client.connection import RequestFailed
 from raftkafka.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from raftkafka.tools.admin import command_config, run_admin
 from raftkafka.tools.api_table import CLIENT_APIS
-from raftkafka.tools.command_line.options import OptionParser, value
+from raftkafka.tools.command_line.options import OptionParser, bootstrap_server, value
 from raftkafka.tools.java.errors import raise_for_error
 
 PARSER = OptionParser(
@@ -21,11 +21,7 @@ PARSER = OptionParser(
     summary="Print the API versions that each broker supports.",
     examples=("kafka-broker-api-versions.sh --bootstrap-server localhost:9092",),
     options=(
-        value(
-            "bootstrap-server",
-            "REQUIRED: The brokers to connect to, as host:port,host:port.",
-            argument="server(s) to use for bootstrapping",
-        ),
+        bootstrap_server(argument="server(s) to use for bootstrapping"),
         value("command-config", "A properties file with admin client configs.", argument="command config property file"),
     ),
 )

@@ -16,7 +16,7 @@ from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.delete_records import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from raftkafka.tools.admin import command_config, results_from_leaders, run_admin
 from raftkafka.tools.command_line.input_files import parse_document, read_input_file
-from raftkafka.tools.command_line.options import OptionParser, value
+from raftkafka.tools.command_line.options import OptionParser, bootstrap_server, value
 from raftkafka.tools.errors import ToolError
 from raftkafka.tools.java.errors import response_error
 from raftkafka.tools.java.order import in_hash_map_order, partition_hash
@@ -28,11 +28,7 @@ PARSER = OptionParser(
     summary="Delete the records before a given offset in each partition.",
     examples=("kafka-delete-records.sh --bootstrap-server localhost:9092 --offset-json-file offsets.json",),
     options=(
-        value(
-            "bootstrap-server",
-            "REQUIRED: The brokers to connect to, as host:port,host:port.",
-            argument="server(s) to use for bootstrapping",
-        ),
+        bootstrap_server(argument="server(s) to use for bootstrapping"),
         value("command-config", "A properties file with admin client configs.", argument="command config property file path"),
         value(
             "offset-json-file",

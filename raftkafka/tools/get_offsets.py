@@ -17,7 +17,7 @@ from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.list_offsets import ListOffsetsRequest
 from raftkafka.tools.admin import command_config, results_from_leaders, run_admin
-from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
+from raftkafka.tools.command_line.options import OptionParser, Options, bootstrap_server, flag, value
 from raftkafka.tools.consumer_groups.log_offsets import offsets_request
 from raftkafka.tools.errors import ToolError, UsageError
 from raftkafka.tools.java.errors import as_java_error, response_error
@@ -51,7 +51,7 @@ PARSER = OptionParser(
         "kafka-get-offsets.sh --bootstrap-server localhost:9092 --topic orders --time earliest",
     ),
     options=(
-        value("bootstrap-server", "REQUIRED: The brokers to connect to, as host:port,host:port.", argument="HOST1:PORT1,...,HOST3:PORT3"),
+        bootstrap_server(argument="HOST1:PORT1,...,HOST3:PORT3"),
         value("command-config", "A properties file with admin client configs.", argument="config file"),
         flag("exclude-internal-topics", "Omit internal topics."),
         value(

@@ -11,7 +11,7 @@ from raftkafka.base.tables import padded, widest
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.list_groups import ListedGroup
 from raftkafka.tools.admin import command_config, run_admin
-from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
+from raftkafka.tools.command_line.options import OptionParser, Options, bootstrap_server, flag, value
 from raftkafka.tools.consumer_groups.groups import all_groups
 from raftkafka.tools.errors import ToolError, UsageError
 
@@ -27,7 +27,7 @@ PARSER = OptionParser(
         "kafka-groups.sh --bootstrap-server localhost:9092 --list --group-type consumer",
     ),
     options=(
-        value("bootstrap-server", "REQUIRED: The brokers to connect to, as host:port,host:port.", argument="server to connect to"),
+        bootstrap_server(),
         value("command-config", "A properties file with admin client configs.", argument="command config property file"),
         flag("list", "List the groups."),
         value("group-type", f"List only groups of this type: {', '.join(TYPES)}.", argument="type"),

@@ -17,7 +17,7 @@ from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 from raftkafka.tools.admin import command_config, run_admin
 from raftkafka.tools.command_line.input_files import IO_EXCEPTION, read_input_file
-from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
+from raftkafka.tools.command_line.options import OptionParser, Options, bootstrap_server, flag, value
 from raftkafka.tools.errors import ToolError, UsageError, with_reason
 from raftkafka.tools.java.errors import JavaError, errors_by_name, raise_for_error, response_error
 from raftkafka.tools.java.order import in_hash_map_order, partition_hash
@@ -35,7 +35,7 @@ PARSER = OptionParser(
         "kafka-leader-election.sh --bootstrap-server localhost:9092 --election-type unclean --topic my-topic --partition 0",
     ),
     options=(
-        value("bootstrap-server", "REQUIRED: The brokers to connect to, as host:port,host:port.", argument="host:port"),
+        bootstrap_server(argument="host:port"),
         value("admin.config", "(DEPRECATED) Use --command-config.", argument="config file"),
         value("command-config", "A properties file with admin client configs.", argument="Config file"),
         value(

@@ -16,7 +16,7 @@ from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.json_form import compact
 from raftkafka.protocol.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResult
 from raftkafka.tools.admin import command_config, run_admin
-from raftkafka.tools.command_line.options import OptionParser, flag, value
+from raftkafka.tools.command_line.options import OptionParser, bootstrap_server, flag, value
 from raftkafka.tools.errors import ToolError
 from raftkafka.tools.java.errors import errors_by_name, exception_name, raise_for_error
 from raftkafka.tools.java.numbers import parse_integer
@@ -30,11 +30,7 @@ PARSER = OptionParser(
         "kafka-log-dirs.sh --bootstrap-server localhost:9092 --describe --topic-list my-topic --broker-list 0,1",
     ),
     options=(
-        value(
-            "bootstrap-server",
-            "REQUIRED: The brokers to connect to, as host:port,host:port.",
-            argument="The server(s) to use for bootstrapping",
-        ),
+        bootstrap_server(argument="The server(s) to use for bootstrapping"),
         value("command-config", "A properties file with admin client configs.", argument="Admin client property file"),
         flag("describe", "REQUIRED: Describe the log directories."),
         value("topic-list", "Comma-separated topics. Default: all topics.", argument="Topic list"),

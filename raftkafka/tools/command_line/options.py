@@ -32,7 +32,7 @@ import attrs
 from raftkafka.tools.errors import ToolError, UsageError
 from raftkafka.tools.java.numbers import is_integer
 
-__all__ = ["Option", "OptionParser", "Options", "ToolError", "UsageError", "flag", "value"]
+__all__ = ["Option", "OptionParser", "Options", "ToolError", "UsageError", "bootstrap_server", "flag", "value"]
 
 KAFKA_VERSION = "4.3.1"
 """The output of `--version`: the Apache Kafka version whose tools these tools mirror."""
@@ -82,6 +82,11 @@ def value(
         separator=separator,
         optional_argument=optional_argument,
     )
+
+
+def bootstrap_server(argument: str = "server to connect to") -> Option:
+    """Declares the required option --bootstrap-server. Apache Kafka's tools have different placeholders for its value."""
+    return value("bootstrap-server", "REQUIRED: The brokers to connect to, as host:port,host:port.", argument=argument)
 
 
 @attrs.frozen(kw_only=True)

@@ -7,7 +7,7 @@ import random
 import attrs
 from confluent_kafka import OFFSET_BEGINNING, OFFSET_END
 
-from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
+from raftkafka.tools.command_line.options import OptionParser, Options, bootstrap_server, flag, value
 from raftkafka.tools.command_line.properties_file import parse_settings, read_properties, read_untrimmed_properties, resolved
 from raftkafka.tools.console_consumer.formatters import DEFAULT_FORMATTER
 from raftkafka.tools.errors import ToolError, UsageError
@@ -18,7 +18,7 @@ FORMATTER_PROPERTIES = """A formatter property, as key=value. The properties are
  key.deserializer, value.deserializer, headers.deserializer: a built-in Kafka class"""
 
 SHARED_OPTIONS = (
-    value("bootstrap-server", "REQUIRED: The brokers to connect to, as host:port,host:port.", argument="server to connect to"),
+    bootstrap_server(),
     value("command-config", "A properties file with consumer configs. --command-property overrides it.", argument="config file"),
     value("command-property", "A consumer config, as key=value. May be repeated.", argument="consumer_prop"),
     value("consumer-property", "(DEPRECATED) Use --command-property.", argument="consumer_prop"),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import attrs
 
-from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
+from raftkafka.tools.command_line.options import OptionParser, Options, bootstrap_server, flag, value
 from raftkafka.tools.command_line.properties_file import parse_settings, read_properties, read_untrimmed_properties, resolved
 from raftkafka.tools.errors import UsageError
 
@@ -26,7 +26,7 @@ PARSER = OptionParser(
     ),
     options=(
         value("batch-size", "The maximum size of a batch in bytes (batch.size).", argument="size", default=16384),
-        value("bootstrap-server", "REQUIRED: The brokers to connect to, as host:port,host:port.", argument="server to connect to"),
+        bootstrap_server(),
         value("command-config", "A properties file with producer configs. --command-property overrides it.", argument="config file"),
         value("command-property", "A producer config, as key=value. May be repeated.", argument="producer_prop"),
         value(

@@ -17,7 +17,7 @@ from datetime import datetime
 import attrs
 from confluent_kafka import Consumer, KafkaError, Message, TopicPartition
 
-from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
+from raftkafka.tools.command_line.options import OptionParser, Options, bootstrap_server, flag, value
 from raftkafka.tools.command_line.progress import progress
 from raftkafka.tools.command_line.properties_file import parse_settings, read_properties, resolved
 from raftkafka.tools.errors import ToolError, UsageError
@@ -39,7 +39,7 @@ _TRANSIENT_ERRORS = frozenset(
 )
 
 SHARED_OPTIONS = (
-    value("bootstrap-server", "REQUIRED: The brokers to connect to, as host:port,host:port.", argument="server to connect to"),
+    bootstrap_server(),
     value("command-config", "A properties file with consumer configs.", argument="config file"),
     value("command-property", "A consumer config, as key=value. It overrides --command-config.", argument="prop1=val1"),
     value("consumer.config", "(DEPRECATED) Use --command-config.", argument="config file"),

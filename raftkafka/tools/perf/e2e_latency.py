@@ -13,7 +13,7 @@ from collections.abc import Sequence
 import attrs
 from confluent_kafka import OFFSET_END, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
-from raftkafka.tools.command_line.options import OptionParser, Options, value
+from raftkafka.tools.command_line.options import OptionParser, Options, bootstrap_server, value
 from raftkafka.tools.command_line.properties_file import librdkafka_settings, read_properties, resolved
 from raftkafka.tools.errors import ToolError, UsageError
 from raftkafka.tools.librdkafka.clients import check_bootstrap, flush, java_error, open_consumer, open_producer
@@ -28,7 +28,7 @@ PARSER = OptionParser(
         "kafka-e2e-latency.sh --bootstrap-server localhost:9092 --topic perf --num-records 1000 --producer-acks all --record-size 100",
     ),
     options=(
-        value("bootstrap-server", "REQUIRED: The brokers to connect to, as host:port,host:port.", argument="bootstrap-server"),
+        bootstrap_server(argument="bootstrap-server"),
         value(
             "command-config", "A properties file with configs for the producer, the consumer and the admin client.", argument="config-file"
         ),

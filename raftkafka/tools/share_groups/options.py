@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
+from raftkafka.tools.command_line.options import OptionParser, Options, bootstrap_server, flag, value
 from raftkafka.tools.consumer_groups.options import check_describe
 from raftkafka.tools.errors import UsageError
 
@@ -18,7 +18,7 @@ PARSER = OptionParser(
         "kafka-share-groups.sh --bootstrap-server localhost:9092 --group workers --topic jobs --reset-offsets --to-earliest --execute",
     ),
     options=(
-        value("bootstrap-server", "REQUIRED: The brokers to connect to, as host:port,host:port.", argument="server to connect to"),
+        bootstrap_server(),
         value("group", "The share group to act on. May be repeated.", argument="share group"),
         flag("all-groups", "Act on every share group."),
         value(

@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.metadata.config_defs import TOPIC_DEFS
 from raftkafka.tools.admin import command_config, run_admin
-from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
+from raftkafka.tools.command_line.options import OptionParser, Options, bootstrap_server, flag, value
 from raftkafka.tools.errors import UsageError
 from raftkafka.tools.java.errors import as_java_error, log
 from raftkafka.tools.topics.changes import alter_topics, create_topic, delete_topics, new_topic
@@ -32,7 +32,7 @@ PARSER = OptionParser(
     options=(
         flag("alter", "Add partitions to a topic. To change its configs, use kafka-configs."),
         flag("at-min-isr-partitions", "With --describe: show only partitions whose ISR size equals min.insync.replicas."),
-        value("bootstrap-server", "REQUIRED: The brokers to connect to, as host:port,host:port.", argument="server to connect to"),
+        bootstrap_server(),
         value("command-config", "A properties file with admin client configs.", argument="command config property file"),
         value(
             "config",

@@ -17,7 +17,7 @@ from raftkafka.base.scheduler import CooperativeScheduler, CooperativeTask
 from raftkafka.coordinator.base import Coordinator
 from raftkafka.coordinator.errors import error_response
 from raftkafka.coordinator.partitions import partition_for
-from raftkafka.coordinator.records import KeyValue, LogEntry, LogRecord
+from raftkafka.coordinator.records import LogEntry, LogRecord
 from raftkafka.coordinator.runtime import CoordinatorLog, CoordinatorRuntime, ShardHandle, ignore_result
 from raftkafka.coordinator.share_states import (
     SHARE_STATE_TOPIC,
@@ -44,12 +44,9 @@ class ShareShard:
 
     def __init__(self, handle: ShardHandle) -> None:
         self.state = ShareStates()
+        self.load = self.state.load
         self.run_task = handle.run_task
         self._handle = handle
-
-    def load(self, records: Sequence[KeyValue]) -> None:
-        """See `ShareStates.load`."""
-        self.state.load(records)
 
     def load_transactional(self, entries: Sequence[LogEntry]) -> None:
         """Does nothing, because share state is never written in a transaction."""

@@ -20,7 +20,7 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.rules import Rule
 from raftkafka.base.scheduler import STEP_US, CooperativeTask
 from raftkafka.config.broker import BrokerSettings
-from raftkafka.coordinator.records import KeyValue, LogEntry, LogRecord
+from raftkafka.coordinator.records import LogEntry, LogRecord
 from raftkafka.coordinator.runtime import Committed, ShardHandle, ignore_result
 from raftkafka.coordinator.timers import Instant
 from raftkafka.transaction.markers import MarkerQueue, PendingCompletion
@@ -59,6 +59,8 @@ class TransactionShard:
     ) -> None:
         """`abort` starts the abort of a transaction that has timed out."""
         self.state = TransactionStates()
+        self.load = self.state.load
+        self.free_memory = self.state.free_memory
         self.observe = handle.observe
         self._cluster_version = cluster_version
         self._abort = abort
@@ -72,10 +74,6 @@ class TransactionShard:
         self._waiting: dict[str, dict[_Waiting, None]] = {}
 
     # --- called by the runtime
-
-    def load(self, records: Sequence[KeyValue]) -> None:
-        """See `TransactionStates.load`."""
-        self.state.load(records)
 
     def load_transactional(self, entries: Sequence[LogEntry]) -> None:
         """Does nothing, because transaction state is never itself written in a transaction."""
@@ -120,10 +118,6 @@ class TransactionShard:
             for each in of_id:
                 self._handle.timers.cancel(each)
                 each.reject(ApiError(ErrorCode.NOT_COORDINATOR))
-
-    def free_memory(self) -> CooperativeTask:
-        """See `TransactionStates.free_memory`."""
-        return self.state.free_memory()
 
     # --- called by requests
 

@@ -21,7 +21,7 @@ DEFAULT_TRANSACTION_MS = 3000
 
 @attrs.frozen(kw_only=True)
 class Workload:
-    """The parsed options. Exactly one of `record_size`, `payloads` (from a file) and `monotonic` is set.
+    """The parsed options. At most one of `record_size` and `payloads` (from a file) is set. Without either, the payloads are numbers.
 
     `throughput` is in records per second, and a negative value means unlimited. `transaction_ms` is the duration of a transaction, or None
     without transactions. `settings` are Java producer configs.
@@ -31,7 +31,6 @@ class Workload:
     num_records: int
     record_size: int | None
     payloads: tuple[bytes, ...]
-    monotonic: bool
     throughput: float
     settings: dict[str, str]
     print_metrics: bool
@@ -99,7 +98,6 @@ def read_command_line(parser: CommandParser, arguments: Sequence[str]) -> Worklo
         num_records=given.num_records,
         record_size=given.record_size,
         payloads=payloads,
-        monotonic=given.payload_monotonic,
         throughput=given.throughput,
         settings=settings,
         print_metrics=given.print_metrics,

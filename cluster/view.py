@@ -11,6 +11,7 @@ Invariants
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, suppress
 from typing import Any
 
 import attrs
@@ -169,16 +170,18 @@ def is_in_json(field: attrs.Attribute[Any]) -> bool:
     return bool(field.metadata.get("json", True))
 
 
+def connect_to(
+    node: NodeLayout, *, client_id: str = "raftkafka-cluster", timeout_s: float = _RESPONSE_TIMEOUT_S
+) -> AbstractAsyncContextManager[BrokerConnection]:
+    """Opens a connection to a node, with the credentials and the id of its cluster."""
+    return connect(HOST, node.port, client_id=client_id, timeout_s=timeout_s, security=security_of(node.directory.parent))
+
+
 async def view_of(node: NodeLayout, *, with_partitions: bool, timeout_s: float = _RESPONSE_TIMEOUT_S) -> ClusterView | None:
     """Returns one node's view of the cluster, or None if it does not respond."""
-    try:
-        with trio.move_on_after(timeout_s):
-            async with connect(
-                HOST, node.port, client_id="raftkafka-cluster", timeout_s=timeout_s, security=security_of(node.directory.parent)
-            ) as connection:
-                return await view_over(connection, with_partitions=with_partitions)
-    except (RequestFailed, PeerError):
-        return None
+    with suppress(RequestFailed, PeerError), trio.move_on_after(timeout_s):
+        async with connect_to(node, timeout_s=timeout_s) as connection:
+            return await view_over(connection, with_partitions=with_partitions)
     return None
 
 
@@ -220,9 +223,11 @@ async def wait_until_ready(layout: ClusterLayout, nodes: Sequence[NodeLayout], *
 
     async def wait_for(node: NodeLayout) -> None:
         while True:
-            view = await _brokers_only(node)
-            if view is not None and all(view.get(node_id) is False for node_id in wanted):
-                return
+            with suppress(RequestFailed, PeerError):
+                async with connect_to(node) as connection:
+                    fenced = await _fenced(connection)
+                if all(fenced.get(node_id) is False for node_id in wanted):
+                    return
             await trio.sleep(_READY_POLL_S)
 
     with trio.move_on_after(timeout_s) as scope:
@@ -244,16 +249,6 @@ async def require_own_addresses(layout: ClusterLayout) -> None:
                 raise ClusterError(f"node {node.node_id} of cluster {layout.name} is not running, and {error}.") from None
             except (RequestFailed, PeerError):
                 pass
-
-
-async def _brokers_only(node: NodeLayout) -> dict[int, bool] | None:
-    try:
-        async with connect(
-            HOST, node.port, client_id="raftkafka-cluster", timeout_s=_RESPONSE_TIMEOUT_S, security=security_of(node.directory.parent)
-        ) as connection:
-            return await _fenced(connection)
-    except (RequestFailed, PeerError):
-        return None
 
 
 async def _fenced(connection: BrokerConnection) -> dict[int, bool]:

@@ -15,14 +15,13 @@ import trio
 from raftkafka.base import helper_clients
 from raftkafka.base.errors import PeerError
 from raftkafka.base.ids import TopicPartition
-from raftkafka.client.connection import RequestFailed, connect
+from raftkafka.client.connection import RequestFailed
 from raftkafka.cluster.faults.active_fault import ActiveFault
 from raftkafka.cluster.faults.partition_changes import set_replicas
 from raftkafka.cluster.faults.roles import CONTROLLER, LEADER, NodeRoles, Role
 from raftkafka.cluster.faults.targets import Target
-from raftkafka.cluster.layout import HOST, ClusterError, NodeLayout
-from raftkafka.cluster.security.securing import security_of
-from raftkafka.cluster.view import ClusterView, PartitionView, best_view, view_over
+from raftkafka.cluster.layout import ClusterError, NodeLayout
+from raftkafka.cluster.view import ClusterView, PartitionView, best_view, connect_to, view_over
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.faults.parser import COORDINATOR_TOPICS, Fault, node_ids_in, target_of
 from raftkafka.protocol.messages.list_groups import ListGroupsRequest
@@ -66,11 +65,8 @@ def find_placement(nodes: Sequence[NodeLayout]) -> Placement:
     roles: set[Role] = set()
 
     async def query(node: NodeLayout) -> None:
-        security = security_of(node.directory.parent)
         with contextlib.suppress(RequestFailed, PeerError), trio.move_on_after(QUERY_TIMEOUT_S):
-            async with connect(
-                HOST, node.port, client_id=helper_clients.FAULTS, timeout_s=QUERY_TIMEOUT_S, security=security
-            ) as connection:
+            async with connect_to(node, client_id=helper_clients.FAULTS, timeout_s=QUERY_TIMEOUT_S) as connection:
                 views[node.node_id] = await view_over(connection, with_partitions=True)
                 groups = (await connection.request(ListGroupsRequest())).groups
                 roles.update(Role("group-coordinator", group.group_id) for group in groups if group.group_id)

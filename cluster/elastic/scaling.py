@@ -30,7 +30,7 @@ from raftkafka.cluster.elastic.progress import progress
 from raftkafka.cluster.elastic.quorum import add_voter, remove_voter, require_quorum_without
 from raftkafka.cluster.elastic.reassignment import Target, execute_plan
 from raftkafka.cluster.elastic.shares import shares_table
-from raftkafka.cluster.elastic.throttle import Throttle
+from raftkafka.cluster.elastic.throttle import Throttle, configure_broker
 from raftkafka.cluster.folder.deletion import delete_node
 from raftkafka.cluster.hints import advise, counted
 from raftkafka.cluster.layout import (
@@ -50,11 +50,8 @@ from raftkafka.cluster.process_control.processes import ProcessState, process_st
 from raftkafka.cluster.view import ClusterView
 from raftkafka.controller.balancing.replica_balance import drain, fair_share
 from raftkafka.controller.balancing.replica_plan import ReplicaPlan
-from raftkafka.protocol.messages.incremental_alter_configs import AlterableConfig, AlterConfigsResource, IncrementalAlterConfigsRequest
 from raftkafka.protocol.messages.unregister_broker import UnregisterBrokerRequest
 
-_BROKER_RESOURCE = 4
-_SET = 0
 _DRAIN_ROUNDS = 10
 _POLL_S = 0.05
 
@@ -192,7 +189,7 @@ async def _drain(layout: ClusterLayout, client: ClusterClient, node: NodeLayout,
 async def _cordon(client: ClusterClient, view: ClusterView, node_id: int) -> None:
     """Stops new replicas from being placed on a broker. This is possible only while the broker is live."""
     if node_id in view.live:
-        await _configure_broker(client, node_id, AlterableConfig(name="cordoned.log.dirs", config_operation=_SET, value="*"))
+        await configure_broker(client, node_id, {"cordoned.log.dirs": "*"})
 
 
 async def _unregister(client: ClusterClient, layout: ClusterLayout, node_id: int) -> None:
@@ -204,13 +201,6 @@ async def _unregister(client: ClusterClient, layout: ClusterLayout, node_id: int
         if node_id not in (await describe_cluster(client)).fenced:
             return
         await trio.sleep(_POLL_S)  # The broker that responds learns of the change a moment later.
-
-
-async def _configure_broker(client: ClusterClient, node_id: int, config: AlterableConfig) -> None:
-    resource = AlterConfigsResource(resource_type=_BROKER_RESOURCE, resource_name=str(node_id), configs=[config])
-    response = await client.send(IncrementalAlterConfigsRequest(resources=[resource]), node_id)
-    for result in response.responses:
-        raise_on_error(result.error_code, result.error_message)
 
 
 # --- shared

@@ -25,8 +25,7 @@ from raftkafka.cluster.layout import FORMAT_VERSION, THROTTLES_FILE, ClusterErro
 from raftkafka.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from raftkafka.protocol.messages.incremental_alter_configs import AlterableConfig, AlterConfigsResource, IncrementalAlterConfigsRequest
 
-_LEADER_RATE = "leader.replication.throttled.rate"
-_FOLLOWER_RATE = "follower.replication.throttled.rate"
+_RATES = ("leader.replication.throttled.rate", "follower.replication.throttled.rate")
 _LEADERS = "leader.replication.throttled.replicas"
 _FOLLOWERS = "follower.replication.throttled.replicas"
 _TOPIC, _BROKER = 2, 4
@@ -90,7 +89,7 @@ class Throttle:
         await self._change_topics(added, _APPEND)
         rate = str(bytes_per_second)
         for node_id in fresh:
-            await self._change_broker(node_id, [(_LEADER_RATE, _SET, rate), (_FOLLOWER_RATE, _SET, rate)])
+            await configure_broker(self._client, node_id, dict.fromkeys(_RATES, rate))
 
     async def lift(self, alive: Sequence[int]) -> None:
         """Removes our throttles. The rate of a broker that is down is left for the next call."""
@@ -100,7 +99,7 @@ class Throttle:
         left = []
         for node_id in self._rates:
             if node_id in alive:
-                await self._change_broker(node_id, [(_LEADER_RATE, _DELETE, None), (_FOLLOWER_RATE, _DELETE, None)])
+                await configure_broker(self._client, node_id, dict.fromkeys(_RATES))
             else:
                 left.append(node_id)
         self._rates = left
@@ -118,9 +117,7 @@ class Throttle:
             self._path.unlink(missing_ok=True)
 
     async def _has_rate(self, node_id: int) -> bool:
-        resource = DescribeConfigsResource(
-            resource_type=_BROKER, resource_name=str(node_id), configuration_keys=[_LEADER_RATE, _FOLLOWER_RATE]
-        )
+        resource = DescribeConfigsResource(resource_type=_BROKER, resource_name=str(node_id), configuration_keys=list(_RATES))
         response = await self._client.send(DescribeConfigsRequest(resources=[resource]), node_id)
         return any(each.config_source == _DYNAMIC_BROKER for result in response.results for each in result.configs)
 
@@ -172,9 +169,13 @@ class Throttle:
             if result.error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:  # The topic was deleted in the meantime.
                 raise_on_error(result.error_code, result.error_message)
 
-    async def _change_broker(self, node_id: int, changes: Sequence[tuple[str, int, str | None]]) -> None:
-        configs = [AlterableConfig(name=name, config_operation=operation, value=value) for name, operation, value in changes]
-        resource = AlterConfigsResource(resource_type=_BROKER, resource_name=str(node_id), configs=configs)
-        response = await self._client.send(IncrementalAlterConfigsRequest(resources=[resource]), node_id)
-        for result in response.responses:
-            raise_on_error(result.error_code, result.error_message)
+
+async def configure_broker(client: ClusterClient, node_id: int, values: Mapping[str, str | None]) -> None:
+    """Sets dynamic configs of a live broker. The value None deletes a config."""
+    configs = [
+        AlterableConfig(name=name, config_operation=_DELETE if value is None else _SET, value=value) for name, value in values.items()
+    ]
+    resource = AlterConfigsResource(resource_type=_BROKER, resource_name=str(node_id), configs=configs)
+    response = await client.send(IncrementalAlterConfigsRequest(resources=[resource]), node_id)
+    for result in response.responses:
+        raise_on_error(result.error_code, result.error_message)

@@ -6,12 +6,10 @@ from collections.abc import Mapping, Sequence
 
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.cluster.elastic.reassignment import elect_preferred
+from raftkafka.cluster.elastic.reassignment import elect_preferred, reassignable_topics
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
-    ReassignablePartition,
-    ReassignableTopic,
 )
 from raftkafka.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
@@ -38,10 +36,7 @@ async def make_leader(cluster: ClusterClient, where: TopicPartition, node_id: in
 
 async def assign_and_elect(cluster: ClusterClient, replicas: Mapping[TopicPartition, Sequence[int]]) -> None:
     """Starts to reassign partitions to these replicas, and elects the first replica of each if it is in sync."""
-    topics: dict[str, list[ReassignablePartition]] = {}
-    for (topic, number), node_ids in replicas.items():
-        topics.setdefault(topic, []).append(ReassignablePartition(partition_index=number, replicas=list(node_ids)))
-    wanted = [ReassignableTopic(name=name, partitions=partitions) for name, partitions in topics.items()]
+    wanted = reassignable_topics(replicas)
     moved = await cluster.send_to_controller(AlterPartitionReassignmentsRequest(timeout_ms=CHANGE_TIMEOUT_MS, topics=wanted))
     raise_for_error(moved.error_code, moved.error_message)
     for each in (part for topic_result in moved.responses for part in topic_result.partitions):

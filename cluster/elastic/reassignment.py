@@ -84,15 +84,19 @@ def batches(targets: Sequence[Target]) -> Iterator[list[Target]]:
         yield batch
 
 
+def reassignable_topics(replicas: Mapping[TopicPartition, Sequence[int]]) -> list[ReassignableTopic]:
+    """Returns the `topics` of a request that gives these partitions these replicas."""
+    topics: dict[str, list[ReassignablePartition]] = {}
+    for (topic, number), node_ids in replicas.items():
+        topics.setdefault(topic, []).append(ReassignablePartition(partition_index=number, replicas=list(node_ids)))
+    return [ReassignableTopic(name=name, partitions=partitions) for name, partitions in topics.items()]
+
+
 async def _begin(client: ClusterClient, batch: Sequence[Target]) -> None:
-    topics: dict[str, ReassignableTopic] = {}
-    for each in batch:
-        name, number = each.partition.id
-        entry = topics.setdefault(name, ReassignableTopic(name=name, partitions=[]))
-        entry.partitions.append(ReassignablePartition(partition_index=number, replicas=list(each.replicas)))
+    topics = reassignable_topics({each.partition.id: each.replicas for each in batch})
     if not topics:
         return
-    request = AlterPartitionReassignmentsRequest(allow_replication_factor_change=False, topics=list(topics.values()))
+    request = AlterPartitionReassignmentsRequest(allow_replication_factor_change=False, topics=topics)
     response = await client.send_to_controller(request)
     raise_on_error(response.error_code, response.error_message)
     for topic in response.responses:

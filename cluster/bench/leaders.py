@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import TypeVar
+from collections.abc import Mapping, Sequence
+from typing import Any
 
 import trio
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
 
-from raftkafka.client.cluster import ClusterClient, open_cluster
+from raftkafka.client.cluster import open_cluster
 from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.protocol.messages.alter_partition_reassignments import (
@@ -21,8 +21,6 @@ from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest, Topic
 
 PREFERRED = 0
 CHANGE_TIMEOUT_S = 60
-
-T = TypeVar("T")
 
 
 def leaders_of(client: AdminClient, topic: str) -> dict[int, int]:
@@ -37,14 +35,10 @@ def prefer(system: Nodes, client: AdminClient, topic: str, orders: Mapping[int, 
     """Reorders the replicas of partitions to change their preferred leader. This moves neither data nor leadership."""
     partitions = [ReassignablePartition(partition_index=index, replicas=list(order)) for index, order in orders.items()]
     request = AlterPartitionReassignmentsRequest(topics=[ReassignableTopic(name=topic, partitions=partitions)])
-
-    async def ask(cluster: ClusterClient) -> None:
-        response = await cluster.send_to_controller(request)
-        rejected = [each for part in response.responses for each in part.partitions if each.error_code]
-        if response.error_code or rejected:
-            raise TimeoutError(f"{system.name} rejected the replica order: {response.error_message or rejected[0].error_message}")
-
-    _with_cluster(system, ask)
+    response = trio.run(_send_to_controller, system, request)
+    rejected = [each for part in response.responses for each in part.partitions if each.error_code]
+    if response.error_code or rejected:
+        raise TimeoutError(f"{system.name} rejected the replica order: {response.error_message or rejected[0].error_message}")
 
     def has_order() -> bool:
         found = client.list_topics(topic, timeout=10).topics[topic].partitions
@@ -56,11 +50,7 @@ def prefer(system: Nodes, client: AdminClient, topic: str, orders: Mapping[int, 
 def elect_preferred(system: Nodes, topic: str, partitions: Sequence[int]) -> None:
     """Runs a preferred leader election. It is not an error if the preferred replicas already lead."""
     request = ElectLeadersRequest(election_type=PREFERRED, topic_partitions=[TopicPartitions(topic=topic, partitions=list(partitions))])
-
-    async def ask(cluster: ClusterClient) -> None:
-        await cluster.send_to_controller(request)
-
-    _with_cluster(system, ask)
+    trio.run(_send_to_controller, system, request)
 
 
 def replica_order(first: int, node_ids: Sequence[int]) -> list[int]:
@@ -69,9 +59,6 @@ def replica_order(first: int, node_ids: Sequence[int]) -> list[int]:
     return [*node_ids[at:], *node_ids[:at]]
 
 
-def _with_cluster(system: Nodes, work: Callable[[ClusterClient], Awaitable[T]]) -> T:
-    async def run() -> T:
-        async with open_cluster(system.bootstrap, client_id="bench", timeout_s=CHANGE_TIMEOUT_S) as cluster:
-            return await work(cluster)
-
-    return trio.run(run)
+async def _send_to_controller(system: Nodes, request: object) -> Any:
+    async with open_cluster(system.bootstrap, client_id="bench", timeout_s=CHANGE_TIMEOUT_S) as cluster:
+        return await cluster.send_to_controller(request)

@@ -10,7 +10,6 @@ from __future__ import annotations
 import signal
 import subprocess
 import sys
-import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -18,7 +17,7 @@ from contextlib import contextmanager
 import attrs
 from confluent_kafka import Consumer, Producer
 
-from raftkafka.cluster.bench.measures import STEADY_PRODUCER, new_topic, repeated
+from raftkafka.cluster.bench.measures import STEADY_PRODUCER, collect_timestamps, new_topic, repeated
 from raftkafka.cluster.nodes import Nodes
 
 PARTITIONS = 6
@@ -52,7 +51,7 @@ def measure_rebalance(system: Nodes, protocol: str) -> RebalanceTimes:
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as second:
             try:
                 output: list[float] = []
-                threading.Thread(target=_listen, args=(second, output), daemon=True).start()
+                collect_timestamps(second, output)
                 share = PARTITIONS // 2
                 _poll_until(first, lambda seen: len(output) == 2 and len(first.assignment()) == share and bool(seen), what="both consume")
                 joined_s = max(output[1], time.monotonic()) - output[0]
@@ -75,11 +74,6 @@ def _poll_until(consumer: Consumer, enough: Callable[[set[int]], bool], *, what:
             partition = message.partition()
             if message.error() is None and partition is not None:
                 seen.add(partition)
-
-
-def _listen(process: subprocess.Popen[str], timestamps: list[float]) -> None:
-    assert process.stdout is not None
-    timestamps.extend(float(line) for line in process.stdout)
 
 
 @contextmanager

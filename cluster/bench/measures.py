@@ -167,6 +167,12 @@ def repeated(step: Callable[[], object]) -> Iterator[None]:
         thread.join()
 
 
+def collect_timestamps(process: subprocess.Popen[str], timestamps: list[float]) -> None:
+    """Starts a thread that appends each timestamp that a child process prints to `timestamps`."""
+    assert process.stdout is not None
+    threading.Thread(target=timestamps.extend, args=(map(float, process.stdout),), daemon=True).start()
+
+
 def polled(producer: Producer) -> AbstractContextManager[None]:
     """Blocks on the acknowledgements in a thread instead of spinning, which leaves the CPU to the brokers."""
     return repeated(lambda: producer.poll(0.1))

@@ -9,7 +9,6 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
-import threading
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -18,7 +17,7 @@ from functools import partial
 import attrs
 from confluent_kafka import Consumer, ShareConsumer, TopicPartition
 
-from raftkafka.cluster.bench.measures import latency_ms, new_topic
+from raftkafka.cluster.bench.measures import collect_timestamps, latency_ms, new_topic
 from raftkafka.cluster.nodes import Nodes
 
 PROCESSES = 10
@@ -83,18 +82,13 @@ def _members(system: Nodes, topic: str, name: str, settled: list[float]) -> Iter
     processes = [subprocess.Popen([*command, str(number)], stdout=subprocess.PIPE, text=True) for number in range(PROCESSES)]
     try:
         for process in processes:
-            threading.Thread(target=_listen, args=(process, settled), daemon=True).start()
+            collect_timestamps(process, settled)
         yield
     finally:
         for process in processes:
             process.kill()
         for process in processes:
             process.wait()
-
-
-def _listen(process: subprocess.Popen[str], settled: list[float]) -> None:
-    assert process.stdout is not None
-    settled.extend(float(line) for line in process.stdout)
 
 
 def main(arguments: Sequence[str]) -> None:

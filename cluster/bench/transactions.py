@@ -9,16 +9,16 @@ it covers only the end of the transaction: the coordinator's decision and the tr
 
 from __future__ import annotations
 
+import contextlib
 import statistics
 import subprocess
-import threading
 import time
 from pathlib import Path
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 from raftkafka.cluster.apache_kafka import source_command
-from raftkafka.cluster.bench.measures import new_topic
+from raftkafka.cluster.bench.measures import new_topic, repeated
 from raftkafka.cluster.nodes import Nodes
 
 PARTITIONS = 3
@@ -49,18 +49,14 @@ def commit_to_reader_ms(system: Nodes, *, count: int) -> float:
     reader = Consumer({**system.client, "group.id": topic, "isolation.level": "read_committed", "log_level": 0})
     reader.assign([TopicPartition(topic, partition, 0) for partition in range(PARTITIONS)])
     arrived: dict[int, float] = {}
-    done = threading.Event()
 
     def read() -> None:
-        while not done.is_set():
-            message = reader.poll(0.1)
-            if message is not None and message.error() is None:
-                arrived.setdefault(int(message.value() or b""), time.monotonic())
+        message = reader.poll(0.1)
+        if message is not None and message.error() is None:
+            arrived.setdefault(int(message.value() or b""), time.monotonic())
 
-    thread = threading.Thread(target=read)
-    thread.start()
     requested = []
-    try:
+    with contextlib.closing(reader), repeated(read):
         for number in range(WARM_UP + count):
             _write(producer, topic, value=b"%d" % number)
             producer.flush(_TIMEOUT_S)
@@ -70,10 +66,6 @@ def commit_to_reader_ms(system: Nodes, *, count: int) -> float:
                 if time.monotonic() > requested[-1] + _TIMEOUT_S:
                     raise TimeoutError(f"no consumer saw a committed record of {system.name}")
                 time.sleep(0.0005)
-    finally:
-        done.set()
-        thread.join()
-        reader.close()
     return 1000 * statistics.median(arrived[number] - requested[number] for number in range(WARM_UP, WARM_UP + count))
 
 

@@ -16,7 +16,7 @@ from typing import Any
 import attrs
 from confluent_kafka import Producer
 
-from raftkafka.cluster.balance_demo.run import create_topic_with_one_leader, start_skewed_load
+from raftkafka.cluster.balance_demo.run import LIMIT, PARTITIONS, create_topic_with_one_leader, start_skewed_load
 from raftkafka.cluster.balance_demo.sampler import LoadSampler, balanced_after_s, peak_to_mean
 from raftkafka.cluster.bench.leaders import elect_preferred, leaders_of, prefer, replica_order
 from raftkafka.cluster.bench.measures import (
@@ -38,11 +38,7 @@ AWAY_S = 5.0
 ACK_TIMEOUT_S = 60.0
 RETURN_TIMEOUT_S = 400.0
 """Longer than Apache Kafka's leader imbalance check interval of 300 s."""
-SKEWED_PARTITIONS = 24
-SKEWED_BYTES_PER_S = 4e6
 LAST_SAMPLES = 10
-BALANCED = 1.3
-"""The cluster counts as balanced when the highest broker load is at most this multiple of the mean."""
 
 
 @attrs.define(eq=False)
@@ -143,7 +139,7 @@ def restart(system: Nodes, node_id: int, *, away_s: float = 0.0) -> float:
 def return_to_balance_s(system: Nodes) -> float:
     """Returns the seconds from a broker's restart until every partition of a topic is led by its preferred replica again."""
     client = admin(system)
-    topic = new_topic(system, partitions=SKEWED_PARTITIONS)
+    topic = new_topic(system, partitions=PARTITIONS)
     wanted = leaders_of(client, topic)  # a new topic starts with its preferred leaders
     away = next(node_id for node_id in system.node_ids if node_id != active_controller(system))
     launched = restart(system, away, away_s=AWAY_S)
@@ -165,8 +161,8 @@ def skewed_load(system: Nodes, *, seconds: float) -> SkewedRun:
     A broker's load is its network traffic, measured from the client side (`raftkafka.cluster.balance_demo.sampler`).
     """
     topic = f"skewed-{time.monotonic_ns()}"
-    create_topic_with_one_leader(system.bootstrap, topic=topic, partitions=SKEWED_PARTITIONS)
-    load = start_skewed_load(system.bootstrap, topic, partitions=SKEWED_PARTITIONS, bytes_per_second=SKEWED_BYTES_PER_S)
+    create_topic_with_one_leader(system.bootstrap, topic=topic)
+    load = start_skewed_load(system.bootstrap, topic)
     sampler = LoadSampler(system.bootstrap, topic, load)
     try:
         time.sleep(seconds)
@@ -175,6 +171,6 @@ def skewed_load(system: Nodes, *, seconds: float) -> SkewedRun:
         load.stop()
         delete_topic(system, topic)
     return SkewedRun(
-        balanced_after_s=balanced_after_s(sampler.samples, limit=BALANCED),
+        balanced_after_s=balanced_after_s(sampler.samples, limit=LIMIT),
         ratio=peak_to_mean(sampler.samples[-LAST_SAMPLES:]),
     )

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import signal
 
+from raftkafka.cluster.balance_demo.run import LIMIT
 from raftkafka.cluster.bench import balance, groups, measures, rebalance_storms
 from raftkafka.cluster.bench.plan import Plan
 from raftkafka.cluster.bench.table import Table
@@ -55,7 +56,7 @@ def leader_moves(table: Table, plan: Plan, cluster: Nodes) -> None:
 
 
 def skewed_load(table: Table, plan: Plan, cluster: Nodes) -> None:
-    row = f"skewed load, until every broker is within {balance.BALANCED} times the mean"
+    row = f"skewed load, until every broker is within {LIMIT} times the mean"
     run = balance.skewed_load(cluster, seconds=plan.skewed_s)
     if run.balanced_after_s is None:
         table.note(row, cluster.name, f"not within {plan.skewed_s:.0f} s")

@@ -29,7 +29,6 @@ from raftkafka.cluster.bench.checkouts import Checkout, has_commit
 from raftkafka.cluster.bench.plan import QUICK, Plan
 from raftkafka.cluster.bench.table import Table, log
 from raftkafka.cluster.bench.tls import encrypted
-from raftkafka.cluster.layout import NodeLayout
 from raftkafka.cluster.nodes import Nodes
 from raftkafka.operating_system import cpu_model, raise_open_file_limit
 
@@ -162,16 +161,12 @@ def _measure(table: Table, plan: Plan, subjects: Sequence[Subject], directory: P
         _start_times(table, plan, subjects, directory)
     storms = [Step(operations.rebalance_storm, ("crowds",), is_repeated=False)] if "crowds" in only else []
     run([*_STEPS, *storms], lambda make: make(directory, 3, lambda *_: defaults))
-    run(_EQUAL_TIMEOUT_STEPS, lambda make: make(directory, 3, _equal_timeouts))
+    run(_EQUAL_TIMEOUT_STEPS, lambda make: make(directory, 3, lambda *_: operations.EQUAL_TIMEOUTS))
     run([Step(loads.over_tls, ("tls",), is_repeated=False)], lambda make: encrypted(make, directory, 3))
     # The churn takes minutes, and its result hardly varies, so it has one round.
     run([Step(churn.memory_under_churn, ("churn",))], lambda make: make(directory, 3, lambda *_: churn.SETTINGS), rounds=1)
     if not only:
         _simulator(table, plan, subjects)
-
-
-def _equal_timeouts(_node: NodeLayout) -> dict[str, int]:
-    return operations.EQUAL_TIMEOUTS
 
 
 def _turns(subjects: Sequence[Subject], rounds: int) -> Iterator[tuple[Subject, int]]:

@@ -52,18 +52,11 @@ def kill(fault: ActiveFault) -> None:
 @ACTIONS.register("kill-undetected")
 def kill_undetected(fault: ActiveFault) -> None:
     """Hides the closed connections from the other nodes, which would otherwise elect new leaders before any client has retried."""
-    target = fault.target()
-    manner = "undetected until its session expires"
-    if waits_for_request(fault.spec):
-        requested = _await_request(fault, target, manner=manner)
-        if requested is None:
-            return
-        target = requested
-        # The request stays unread, so the client loses its connection while it waits for the response.
-        fault.hold(attrs.evolve(fault.conditions, cuts=frozenset(links.isolation(fault.nodes.node_ids, target.nodes))))
-    else:
-        fault.announce(f"kill {target.text}, {manner}", target)
-        fault.hold(Conditions(cuts=frozenset(links.isolation(fault.nodes.node_ids, target.nodes))))
+    target = _announce_kill(fault, manner="undetected until its session expires")
+    if target is None:
+        return
+    # A request that the fault has waited for stays unread, so the client loses its connection while it waits for the response.
+    fault.hold(attrs.evolve(fault.conditions, cuts=frozenset(links.isolation(fault.nodes.node_ids, target.nodes))))
     crash(fault, target.nodes)
     fault.wait()
 
@@ -71,14 +64,9 @@ def kill_undetected(fault: ActiveFault) -> None:
 @ACTIONS.register("kill-with-lag")
 def kill_with_lag(fault: ActiveFault) -> None:
     """Followers on one machine are rarely more than a millisecond behind, so a plain kill would hardly ever truncate a record."""
-    target = fault.target()
-    if waits_for_request(fault.spec):
-        written = _await_request(fault, target, manner=f"after {fault.amount} ms without replication")
-        if written is None:
-            return
-        target = written
-    else:
-        fault.announce(f"kill {target.text}, after {fault.amount} ms without replication", target)
+    target = _announce_kill(fault, manner=f"after {fault.amount} ms without replication")
+    if target is None:
+        return
     lag_began_s = time.monotonic()
     fault.hold(Conditions(cuts=frozenset(links.isolation(fault.nodes.node_ids, target.nodes))))
     if not fault.wait(fault.amount / 1000):
@@ -92,6 +80,15 @@ def kill_with_lag(fault: ActiveFault) -> None:
 def waits_for_request(spec: Fault) -> bool:
     """Returns whether a fault is a crash whose options make it wait for a request."""
     return spec.kind in ("kill-with-lag", "kill-undetected") and spec.requests != Requests()
+
+
+def _announce_kill(fault: ActiveFault, *, manner: str) -> Target | None:
+    """Returns the nodes to kill now, or None if the fault has waited for a request in vain."""
+    target = fault.target()
+    if waits_for_request(fault.spec):
+        return _await_request(fault, target, manner=manner)
+    fault.announce(f"kill {target.text}, {manner}", target)
+    return target
 
 
 def _await_request(fault: ActiveFault, target: Target, *, manner: str) -> Target | None:

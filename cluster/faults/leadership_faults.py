@@ -14,7 +14,7 @@ import attrs
 from raftkafka.base.ids import TopicPartition
 from raftkafka.cluster.faults.active_fault import ACTIONS, POLL_S, ActiveFault
 from raftkafka.cluster.faults.conditions import Conditions, ResponseRule
-from raftkafka.cluster.faults.network_faults import counter_file
+from raftkafka.cluster.faults.network_faults import response_rule
 from raftkafka.cluster.faults.partition_changes import (
     choose_successors,
     claim,
@@ -162,8 +162,7 @@ def truncate_and_regrow(fault: ActiveFault) -> None:
     if fault.cancelled.is_set():
         return
     former_end = _end_offset(fault, partition)
-    fields = {"api_key": FETCH_KEY, "topic": partition.topic, "listeners": fault.nodes.tested_listeners, "parks": True}
-    rule = ResponseRule(nodes=frozenset([follower]), fields={**fields, "tally": str(counter_file(fault))})
+    rule = response_rule(fault, [follower], api_key=FETCH_KEY, topic=partition.topic, parks=True)
     _elect_unclean(fault, partition, follower, rules={fault.record.number: rule})
     while _end_offset(fault, partition) < former_end + _REGROWTH_MARGIN:
         if not fault.wait(POLL_S):

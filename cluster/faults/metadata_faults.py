@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import random
 import time
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 import attrs
 
 from raftkafka.cluster.faults.active_fault import ACTIONS, ActiveFault
 from raftkafka.cluster.faults.conditions import CLIENTS, Conditions, ResponseRule
-from raftkafka.cluster.faults.network_faults import counter_file, extra_rule_id
+from raftkafka.cluster.faults.network_faults import counter_file, extra_rule_id, response_rule
 from raftkafka.cluster.faults.partition_changes import (
     choose_successors,
     claim,
@@ -52,7 +52,7 @@ def stale_metadata(fault: ActiveFault) -> None:
     )
     record_replicas(fault, target.partitions)
     states = [(each.topic, each.partition, each.leader_id, each.leader_epoch, each.replicas, each.isr) for each in target.partitions]
-    rule = _metadata_rule(fault, target, stale_partitions=states)
+    rule = _metadata_rule(fault, target.nodes, stale_partitions=states)
     # The election makes every client request metadata, even one that does not after a reset.
     fault.hold(Conditions(rules=_steering_rules(fault, target, rule)))
     elect(fault, target.partitions, successors)
@@ -74,7 +74,7 @@ def incomplete_metadata(fault: ActiveFault) -> None:
         raise ClusterError(f"there is no topic {named}." if named else "there is no topic.")
     subject = f"topic {topics[0]}" if len(topics) == 1 else f"{len(topics)} topics"
     fault.announce(f"omit {subject} from the metadata of {nodes_text(target.nodes)}{_STEERING}", target)
-    _direct_clients_to_target(fault, target, _metadata_rule(fault, target, hidden_topics=topics))
+    _direct_clients_to_target(fault, target, _metadata_rule(fault, target.nodes, hidden_topics=topics))
 
 
 def _metadata_target(fault: ActiveFault) -> Target:
@@ -86,9 +86,8 @@ def _metadata_target(fault: ActiveFault) -> Target:
     return target
 
 
-def _metadata_rule(fault: ActiveFault, target: Target, **effect: object) -> ResponseRule:
-    fields = {"api_key": int(ApiKey.METADATA), "listeners": fault.nodes.tested_listeners, "tally": str(counter_file(fault))}
-    return ResponseRule(nodes=frozenset(target.nodes), fields={**fields, **effect})
+def _metadata_rule(fault: ActiveFault, node_ids: Iterable[int], **effect: object) -> ResponseRule:
+    return response_rule(fault, node_ids, api_key=int(ApiKey.METADATA), **effect)
 
 
 def _steering_rules(fault: ActiveFault, target: Target, rule: ResponseRule) -> dict[int, ResponseRule]:
@@ -97,8 +96,7 @@ def _steering_rules(fault: ActiveFault, target: Target, rule: ResponseRule) -> d
     That rule resets the connection. A healthy broker closes a new connection in an orderly way only if it requires SASL, and franz-go
     therefore takes that for a configuration error and gives up.
     """
-    drop_fields = {"api_key": int(ApiKey.METADATA), "listeners": fault.nodes.tested_listeners, "lost": True, "resets": True}
-    drop = ResponseRule(nodes=frozenset(fault.others(target.nodes)), fields={**drop_fields, "tally": f"{counter_file(fault)}-dropped"})
+    drop = _metadata_rule(fault, fault.others(target.nodes), lost=True, resets=True, tally=f"{counter_file(fault)}-dropped")
     return {fault.record.number: rule, extra_rule_id(fault, 1): drop}
 
 
@@ -153,8 +151,7 @@ def _held_metadata_rules(fault: ActiveFault) -> dict[int, ResponseRule]:
     """Returns the rule that holds back Metadata requests. A client that saw the broker's absence would forget its old address."""
     if Needs.CONTROL_SOCKET not in fault.nodes.supports:
         return {}
-    fields = {"api_key": int(ApiKey.METADATA), "listeners": fault.nodes.tested_listeners, "parks": True, "tally": str(counter_file(fault))}
-    return {fault.record.number: ResponseRule(nodes=frozenset(fault.nodes.node_ids), fields=fields)}
+    return {fault.record.number: _metadata_rule(fault, fault.nodes.node_ids, parks=True)}
 
 
 def _has_returned(fault: ActiveFault, node_id: int) -> bool:

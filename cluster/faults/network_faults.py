@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from pathlib import Path
 from random import Random
 
@@ -242,6 +242,12 @@ def affected_count(fault: ActiveFault) -> int:
     return count if requests.times is None else min(count, requests.times)
 
 
+def response_rule(fault: ActiveFault, node_ids: Iterable[int], **fields: object) -> ResponseRule:
+    """Returns a rule for the tested listeners of these nodes. Without a `tally`, it counts its requests in the fault's counter file."""
+    defaults = {"listeners": fault.nodes.tested_listeners, "tally": str(counter_file(fault))}
+    return ResponseRule(nodes=frozenset(node_ids), fields=defaults | fields)
+
+
 def extra_rule_id(fault: ActiveFault, number: int) -> int:
     """Returns the id of one of a fault's several rules. It is negative, because a single rule has the number of its fault."""
     return -(fault.record.number * 1_000 + number)
@@ -250,9 +256,7 @@ def extra_rule_id(fault: ActiveFault, number: int) -> int:
 def _alter_responses(fault: ActiveFault, verb: str, **effect: object) -> None:
     target, requests = fault.target(), fault.spec.requests
     match = {"api_key": api_key_of(requests.api), "client_id": requests.client, "topic": requests.topic}
-    counting = {"times": requests.times, "skip": requests.skip, "tally": str(counter_file(fault))}
-    fields = {**match, **counting, **effect, "listeners": fault.nodes.tested_listeners}
-    rule = ResponseRule(nodes=frozenset(target.nodes), fields=fields)
+    rule = response_rule(fault, target.nodes, **match, times=requests.times, skip=requests.skip, **effect)
     count = "" if requests.times is None else f"{requests.times} "
     client = "" if requests.client is None else f" of client {requests.client!r}"
     topic = "" if requests.topic is None else f" for topic {requests.topic}"

@@ -12,8 +12,8 @@ from pathlib import Path
 import attrs
 
 from raftkafka.cluster.faults.active_fault import ACTIONS, ActiveFault
-from raftkafka.cluster.faults.conditions import Conditions, ResponseRule
-from raftkafka.cluster.faults.network_faults import counter_file, extra_rule_id
+from raftkafka.cluster.faults.conditions import Conditions
+from raftkafka.cluster.faults.network_faults import counter_file, extra_rule_id, response_rule
 from raftkafka.cluster.faults.targets import Target, nodes_text
 from raftkafka.cluster.layout import ClusterError, NodeLayout
 from raftkafka.faults import links
@@ -101,12 +101,10 @@ def _await_request(fault: ActiveFault, target: Target, *, manner: str) -> Target
     request_text = f"{article} {requests.api} request" + ("" if requests.topic is None else f" for topic {requests.topic}")
     fault.announce(f"wait for {request_text} on {target.text}, and kill its node {manner}", target)
     match = {"api_key": api_key_of(requests.api), "client_id": requests.client, "topic": requests.topic}
-    fields = {**match, "listeners": fault.nodes.tested_listeners}
     counter_files = {node_id: Path(f"{counter_file(fault)}-node{node_id}") for node_id in target.nodes}
     rules = {}
     for node_id, path in counter_files.items():
-        rule_fields = {**fields, "parks": True, "tally": str(path)}
-        rules[extra_rule_id(fault, node_id)] = ResponseRule(nodes=frozenset([node_id]), fields=rule_fields)
+        rules[extra_rule_id(fault, node_id)] = response_rule(fault, [node_id], **match, parks=True, tally=str(path))
     fault.hold(Conditions(rules=rules))
     while fault.wait(_REQUEST_POLL_S):
         for node_id, path in counter_files.items():

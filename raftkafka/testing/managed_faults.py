@@ -9,14 +9,13 @@ from typing import Any
 from raftkafka.cluster.faults.active_fault import ActiveFault, FaultRecord
 from raftkafka.cluster.faults.injector import Injector
 from raftkafka.cluster.faults.journal import Journal
-from raftkafka.cluster.faults.network_faults import counter_file
+from raftkafka.cluster.faults.network_faults import affected_count, counter_file
 from raftkafka.cluster.faults.plans import Step
 from raftkafka.cluster.faults.runner import PlanRunner
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.nodes import Nodes
 from raftkafka.faults.kinds import KINDS
 from raftkafka.faults.parser import Fault
-from raftkafka.testing.injected_fault import affected_count
 
 _RECORD_FIELDS = ("number", "kind", "text", "nodes", "partitions", "began_s", "ended_s", "recovered_s")
 """The documented fields of a record. The others are internal to chaos runs."""
@@ -107,8 +106,7 @@ class _PlanOutcome:
 
 def _is_in_force(fault: ActiveFault) -> bool:
     """Returns whether a fault has begun, has not been removed, and has not used up its `times`."""
-    requests = fault.spec.requests
-    is_used_up = affected_count(counter_file(fault), skip=requests.skip, times=requests.times) == requests.times
+    is_used_up = affected_count(fault) == fault.spec.requests.times
     return bool(fault.record.began_s) and not fault.released.is_set() and not is_used_up
 
 

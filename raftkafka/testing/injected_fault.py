@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from pathlib import Path
 from types import TracebackType
 
-
-def affected_count(counter_file: Path, *, skip: int, times: int | None) -> int:
-    """Returns how many requests a fault has affected. Its counter file has one byte for each request that matched."""
-    count = max(0, (counter_file.stat().st_size if counter_file.exists() else 0) - skip)
-    return count if times is None else min(count, times)
+import attrs
 
 
+@attrs.define(kw_only=True, eq=False, repr=False, slots=False)
 class InjectedFault:
     """An active fault. It ends when `remove` is called, at the end of its `with` block, or after `times` requests.
 
@@ -22,33 +19,22 @@ class InjectedFault:
     - `needs_restore` is true if the fault's effect continues after `remove`, so that only `Cluster.restore` ends it.
     """
 
-    def __init__(
-        self,
-        *,
-        number: int,
-        kind: str,
-        text: str,
-        nodes: Sequence[int],
-        needs_restore: bool,
-        counter_file: str,
-        skip: int,
-        times: int | None,
-        remove: Callable[[], None],
-    ) -> None:
-        self.number = number
-        self.kind = kind
-        self.text = text
-        self.nodes = list(nodes)
-        self.needs_restore = needs_restore
-        self._counter_file = Path(counter_file)
-        self._skip = skip
-        self._times = times
-        self._remove = remove
+    number: int
+    kind: str
+    text: str
+    nodes: list[int]
+    needs_restore: bool
+    _counter_file: Path = attrs.field(converter=Path)
+    """The counter file has one byte for each request that matched."""
+    _skip: int
+    _times: int | None
+    _remove: Callable[[], None]
 
     @property
     def count(self) -> int:
         """The number of requests whose responses the fault has altered so far."""
-        return affected_count(self._counter_file, skip=self._skip, times=self._times)
+        count = max(0, (self._counter_file.stat().st_size if self._counter_file.exists() else 0) - self._skip)
+        return count if self._times is None else min(count, self._times)
 
     def remove(self) -> None:
         """Removes the fault, and waits until the affected nodes serve clients again.

@@ -180,21 +180,13 @@ def report_unfinished_roll(layout: ClusterLayout) -> None:
 
 
 def require_logs(node: NodeLayout) -> None:
-    """Raises `ClusterError` if a log of a running node was deleted."""
-    if problem := deleted_logs_report(node):
-        raise ClusterError(problem)
-
-
-def deleted_logs_report(node: NodeLayout) -> str:
-    """Names the deleted logs of a running node and the remedy, if there are any. The node notices them only at its next write."""
-    kill, start = (advise(node.cluster, target, NODE=node.node_id) for target in ("kill", "start"))
-    deleted = deleted_logs_of(node)
-    if not deleted:
-        return ""
-    return (
-        f"{deleted} while node {node.node_id} is running. `{kill}` and then `{start}` copy the records from another replica. "
-        "Otherwise the next write there fails the log directory, and a node without another one exits."
-    )
+    """Raises `ClusterError` that names the deleted logs of a running node and the remedy. The node notices them only at its next write."""
+    if deleted := deleted_logs_of(node):
+        kill, start = (advise(node.cluster, target, NODE=node.node_id) for target in ("kill", "start"))
+        raise ClusterError(
+            f"{deleted} while node {node.node_id} is running. `{kill}` and then `{start}` copy the records from another replica. "
+            "Otherwise the next write there fails the log directory, and a node without another one exits."
+        )
 
 
 def deleted_logs_of(node: NodeLayout) -> str:

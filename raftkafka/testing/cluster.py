@@ -11,7 +11,7 @@ Invariants
 from __future__ import annotations
 
 import functools
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Concatenate, ParamSpec, TypeVar
@@ -259,14 +259,14 @@ class Cluster:
 
         `peers` defaults to all other nodes. With `one_way`, only the traffic from `node_ids` to `peers` is dropped.
         """
-        self._shape_network(node_ids, peers, one_way=one_way, delay_ms=0)
+        self._call("shape_network", node_ids=node_ids, to=list(peers), one_way=one_way, delay_ms=0)
 
     def delay(self, *node_ids: int, ms: int, to: Sequence[int] = (), one_way: bool = False) -> None:
         """Delays the traffic between the nodes `node_ids` and the nodes `to` by `ms` milliseconds.
 
         `to` defaults to all other nodes. With `one_way`, only the traffic from `node_ids` to `to` is delayed.
         """
-        self._shape_network(node_ids, to, one_way=one_way, delay_ms=ms)
+        self._call("shape_network", node_ids=node_ids, to=list(to), one_way=one_way, delay_ms=ms)
 
     def heal(self) -> None:
         """Removes every network fault, such as those of `isolate` and `delay`. To remove all kinds of faults, call `restore`."""
@@ -401,9 +401,6 @@ class Cluster:
             advice = f"Its users are {users}." if users else "Write Cluster(secure=True) for a cluster with users."
             raise ClusterError(f"the cluster has no user {user!r}. {advice}")
         return self._clients[user or ""]
-
-    def _shape_network(self, node_ids: Sequence[int], to: Iterable[int], *, one_way: bool, delay_ms: int) -> None:
-        self._call("shape_network", node_ids=node_ids, to=list(to), one_way=one_way, delay_ms=delay_ms)
 
     def _alter_responses(self, kind: str, api: str, client: str | None, times: int | None, skip: int, **effect: object) -> InjectedFault:
         return self._begin(

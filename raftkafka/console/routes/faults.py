@@ -55,9 +55,15 @@ def routes(console: Console) -> list[Route]:
         return {"kinds": kinds, "scenarios": scenarios}
 
     async def move_leader(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
-        partition = f"{string_field(body, 'topic')}-{integer_field(body, 'partition')}"
-        with console.event_log.user_action("lead", node=integer_field(body, "node"), partition=partition):
-            return await lead(cluster, body)
+        """Moves the leadership of a partition to one of its in-sync replicas."""
+        partition = TopicPartition(string_field(body, "topic"), integer_field(body, "partition"))
+        node_id = integer_field(body, "node")
+        with console.event_log.user_action("lead", node=node_id, partition=str(partition)):
+            try:
+                await make_leader(cluster, partition, node_id)
+            except ClusterError as error:
+                raise BadRequest(str(error)) from None
+        return {}
 
     return [
         Route("/api/faults", json_handler(inject_fault), methods=["POST"]),
@@ -137,13 +143,3 @@ async def _run(arguments: Sequence[str]) -> str:
     if done.returncode:
         raise BadRequest(output or f"The command failed with exit code {done.returncode}.")
     return output
-
-
-async def lead(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
-    """Moves the leadership of a partition to one of its in-sync replicas."""
-    where = TopicPartition(string_field(body, "topic"), integer_field(body, "partition"))
-    try:
-        await make_leader(cluster, where, integer_field(body, "node"))
-    except ClusterError as error:
-        raise BadRequest(str(error)) from None
-    return {}

@@ -16,6 +16,8 @@ import threading
 import traceback
 from typing import NoReturn
 
+import psutil
+
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.faults.kinds import InvalidFault
 from raftkafka.testing.managed_cluster import ManagedCluster
@@ -32,7 +34,7 @@ def supervise(control: socket.socket, *, owner_pid: int) -> NoReturn:
     control.settimeout(_OWNER_CHECK_S)
     try:
         # The owner's exit does not close the control socket while one of its forked children is alive, so the process is watched too.
-        while not stopping.is_set() and os.getppid() == parent_pid and _exists(owner_pid):
+        while not stopping.is_set() and os.getppid() == parent_pid and psutil.pid_exists(owner_pid):
             try:
                 received, descriptors, _, _ = socket.recv_fds(control, 1, 1)
             except TimeoutError:
@@ -56,14 +58,6 @@ def _set_up_signals(stopping: threading.Event) -> None:
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: stopping.set())
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
-
-
-def _exists(pid: int) -> bool:
-    try:
-        os.kill(pid, 0)
-    except ProcessLookupError:
-        return False
-    return True
 
 
 def _serve_call(cluster: ManagedCluster, connection: socket.socket) -> None:

@@ -13,7 +13,10 @@ from typing import Any
 import attrs
 
 from raftkafka.base.texts import with_translations
-from raftkafka.trace.buffer import IDLE, KINDS, NEVER, RESPONSE, StringTable
+from raftkafka.trace.buffer import TraceBuffer
+from raftkafka.trace.event_log import TraceLine
+from raftkafka.trace.messages import Kind, Message
+from raftkafka.trace.phrases import Category
 
 
 @attrs.frozen(kw_only=True)
@@ -31,16 +34,11 @@ class MergedTrace:
 
     def __init__(self, nodes: Sequence[str], *, since_us: int) -> None:
         self._since_us = since_us
-        self._node_count = len(nodes)
-        self._lanes, self._texts, self._subjects = StringTable(), StringTable(), StringTable()
-        self._messages: list[list[int]] = []
-        self._events: list[list[int]] = []
+        self._buffer = TraceBuffer(nodes)
         self._replicas: dict[tuple[str, str], list[list[Any]]] = {}
         self._sent: dict[tuple[str, str, int], deque[list[int]]] = {}
         self._early: dict[tuple[str, str, int], deque[int]] = {}
         self._end_us = 0
-        for name in nodes:
-            self._lanes.index(name)
 
     def take(self, take: Mapping[str, Any]) -> None:
         """Adds one chunk of a node's trace, which covers about a tenth of a second."""
@@ -60,37 +58,24 @@ class MergedTrace:
             self._arrived((source, node, key), self._time(at_us))
         for at_us, who, what, where, text, translations in take["events"]:
             text = with_translations(text, translations)
-            places = [self._lanes.index(who), self._texts.index(what), self._subjects.index(where), self._texts.index(text)]
-            self._events.append([self._time(at_us), *places])
+            self._buffer.event(TraceLine(at_us=self._time(at_us), who=who, what=Category(what), where=where, text=text))
 
     def content(self, *, title: str, faults: Iterable[Fault], machines: Iterable[tuple[int, str, str]]) -> dict[str, Any]:
         """Returns the trace in the viewer's format. `machines` holds (time in microseconds, node, new state) entries."""
-        states: dict[str, list[list[Any]]] = {}
         for at_us, name, state in machines:
-            states.setdefault(name, []).append([self._time(at_us), state])
+            self._buffer.machine(self._time(at_us), name, state)
         end_us = max(1, self._end_us)
+        fault_rows = [
+            [self._time(each.from_us), end_us if each.to_us is None else self._time(each.to_us), list(each.machines), each.text, each.text]
+            for each in faults
+            if each.to_us is None or each.to_us > self._since_us
+        ]
+        recorded = self._buffer.content(end_us=end_us, faults=fault_rows)
         return {
+            **recorded,
             "begin_us": 0,
-            "end_us": end_us,
-            "lanes": self._lanes.table,
-            "nodes": self._node_count,
-            "kinds": KINDS,
-            "texts": self._texts.table,
-            "subjects": self._subjects.table,
-            "messages": sorted(self._messages),
-            "events": sorted(self._events),
-            "faults": [
-                [
-                    self._time(each.from_us),
-                    end_us if each.to_us is None else self._time(each.to_us),
-                    list(each.machines),
-                    each.text,
-                    each.text,
-                ]
-                for each in faults
-                if each.to_us is None or each.to_us > self._since_us
-            ],
-            "machines": states,
+            "messages": sorted(recorded["messages"]),
+            "events": sorted(recorded["events"]),
             "replicas": [{"subject": subject, "who": who, "states": found} for (subject, who), found in sorted(self._replicas.items())],
             "violations": [],
             "title": title,
@@ -107,16 +92,14 @@ class MergedTrace:
     ) -> None:
         """Adds a message. One between a client and a node has no key, and is shown as arriving immediately."""
         sent_us = self._time(at_us)
-        flags = (RESPONSE if is_response else 0) + (IDLE if is_idle else 0)
-        lanes = [self._lanes.index(source), self._lanes.index(target)]
-        row = [sent_us, NEVER if key else sent_us, *lanes, KINDS.index(kind), flags, self._texts.index(name), self._texts.index(text)]
-        self._messages.append(row)
-        if key:
-            early = self._early.get((source, target, key))
-            if early:
-                row[1] = max(sent_us, early.popleft())
-            else:
-                self._sent.setdefault((source, target, key), deque()).append(row)
+        message = Message(kind=Kind(kind), name=name, is_response=is_response, text=text, idle=is_idle)
+        row = self._buffer.message(sent_us, source, target, message)
+        if not key:
+            row[1] = sent_us
+        elif early := self._early.get((source, target, key)):
+            row[1] = max(sent_us, early.popleft())
+        else:
+            self._sent.setdefault((source, target, key), deque()).append(row)
 
     def _arrived(self, way: tuple[str, str, int], at_us: int) -> None:
         sent = self._sent.get(way)

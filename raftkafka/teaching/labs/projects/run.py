@@ -65,7 +65,7 @@ class _Over(BaseException):
     """Ends the case."""
 
 
-def _deliver_all(target: Host, message: Message) -> Sequence[int]:
+def deliver_all(target: Host, message: Message) -> Sequence[int]:
     return DELIVER
 
 
@@ -91,7 +91,7 @@ class ProjectRun:
         """A change of the disk is noticed only later, so the student's line that is running did not make it."""
         self.running = 0
         """The node whose code is running, or ran last."""
-        self.rule: Rule = _deliver_all
+        self.rule: Rule = deliver_all
         self.favoured: int | None = None
         """The only node whose long timers fire on time, if any. A case uses this to choose the next candidate."""
         self.without_timers: Collection[int] = ()
@@ -305,7 +305,7 @@ class ProjectRun:
 
     def heal(self) -> None:
         """Ends the injected faults, the rule and the favour, and transmits all held messages."""
-        self.rule = _deliver_all
+        self.rule = deliver_all
         self.end(*(fault for fault, _ in self._active_faults))
         self.release()
         self.world.network.holds.release_all()

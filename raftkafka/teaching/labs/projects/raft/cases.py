@@ -151,9 +151,7 @@ def lagging_follower(run: ProjectRun) -> None:
 
 def leader_in_minority(run: ProjectRun) -> None:
     raft = RaftDriver(run)
-    raft.elect(1)
-    raft.commit([1])
-    raft.await_applied(run.nodes)
+    raft.elect_and_apply(1)
     minority = run.inject("minority", 1, 2)
     raft.write(1, 8)
     raft.elect(3)
@@ -184,9 +182,7 @@ def reordered_requests(run: ProjectRun) -> None:
 def late_responses(run: ProjectRun) -> None:
     """n2's responses from n1's first term arrive in its second term, in which the same indexes hold other entries."""
     raft = RaftDriver(run)
-    raft.elect(1)
-    raft.commit([1])
-    raft.await_applied(run.nodes)
+    raft.elect_and_apply(1)
     minority = run.inject("minority", 1, 2)
     raft.rule = lambda target, message: HOLD if message.sender == 2 and message.type == "AppendEntriesResponse" else DELIVER
     raft.write(1, 8)
@@ -210,9 +206,7 @@ def late_responses(run: ProjectRun) -> None:
 def longer_stale_log(run: ProjectRun) -> None:
     """n2 accepts a heartbeat of a new leader although it has stale entries beyond it. The leader's next entry reaches only n4."""
     raft = RaftDriver(run)
-    raft.elect(1)
-    raft.commit([1])
-    raft.await_applied(run.nodes)
+    raft.elect_and_apply(1)
     minority = run.inject("minority", 1, 2)
     raft.write(1, 6)
     run.wait(150)
@@ -230,9 +224,7 @@ def longer_stale_log(run: ProjectRun) -> None:
 
 def figure_8(run: ProjectRun, fault: str) -> None:
     raft = RaftDriver(run)
-    raft.elect(1)
-    raft.commit([1])
-    raft.await_applied(run.nodes)
+    raft.elect_and_apply(1)
     raft.rule = lambda target, message: DELIVER if target in (1, 2) else DROP  # (a)
     raft.write(1)
     run.wait(120)

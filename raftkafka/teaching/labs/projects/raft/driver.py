@@ -10,7 +10,7 @@ from raftkafka.teaching.labs.projects.checker import common_length
 from raftkafka.teaching.labs.projects.interface import CLIENT, Host, Message, fields_of, name_of
 from raftkafka.teaching.labs.projects.raft.checker import RaftChecker
 from raftkafka.teaching.labs.projects.raft.snapshots.states import last_command_index
-from raftkafka.teaching.labs.projects.run import DELIVER, DROP, ProjectRun, Rule
+from raftkafka.teaching.labs.projects.run import DROP, ProjectRun, Rule, deliver_all
 
 PATIENCE_MS = 10_000
 STABLE_MS = 1_000
@@ -22,7 +22,7 @@ SPLIT_VOTE_TERMS = 5
 class RaftDriver:
     """Starts the nodes of a run, and drives them."""
 
-    def __init__(self, run: ProjectRun, rule: Rule = lambda target, message: DELIVER) -> None:
+    def __init__(self, run: ProjectRun, rule: Rule = deliver_all) -> None:
         assert isinstance(run.checker, RaftChecker)
         self.run = run
         self.checker = run.checker
@@ -63,6 +63,12 @@ class RaftDriver:
             if all(map(run.succeeded, requests)):
                 return
         self._no_commit(leader, next(each for each in requests if not run.succeeded(each)))
+
+    def elect_and_apply(self, node: int) -> None:
+        """Elects a node, and lets all nodes apply one command."""
+        self.elect(node)
+        self.commit([node])
+        self.await_applied(self.run.nodes)
 
     def await_applied(self, nodes: Collection[int]) -> None:
         """Waits until these nodes have applied every committed command."""

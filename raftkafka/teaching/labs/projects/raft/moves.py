@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Hashable, Mapping, Sequence
-from itertools import combinations
+from itertools import combinations, permutations
 
 from raftkafka.teaching.labs.projects.interface import CLIENT, Host, Message
 from raftkafka.teaching.labs.projects.raft.checker import CRASH_STAGE, LEADER_REQUESTS, RaftChecker
@@ -79,12 +79,12 @@ class RaftPlayer(Player):
             self.run.wait(ROUND_TRIP_MS)
 
     def measure_batches(self) -> None:
-        self._connect(_all_links([1, 2]))
+        self._connect(star(1, [2]))
         if not self._raft.elect(1, must_win=False):
             return
         self._raft.write(1, self.schedule.burst)
         self.run.wait(200)
-        self._connect(_all_links(list(self.run.nodes)))
+        self._connect(set(permutations(self.run.nodes, 2)))
         self.run.wait_until(lambda: len(self.run.nodes[3].log) > 1, REPAIR_MS)
         self.run.wait(200)
 
@@ -248,7 +248,7 @@ class RaftPlayer(Player):
             others.sort(key=lambda node_id: nodes[node_id].stored["current_term"] > nodes[leader].stored["current_term"])
         majority = sorted([*first, *others][: self._checker.majority])
         self.end_faults_on(majority)
-        self._connect(_all_links(majority))
+        self._connect(set(permutations(majority, 2)))
         if leader is not None:
             self._run_timers_of(leader, [])
             self.run.wait(HEARTBEAT_MS)
@@ -346,7 +346,3 @@ class RaftPlayer(Player):
 def star(center: int, others: Sequence[int]) -> set[Link]:
     """Returns the links between one node and some others, in both directions."""
     return {(center, other) for other in others} | {(other, center) for other in others}
-
-
-def _all_links(node_ids: Sequence[int]) -> set[Link]:
-    return {(one, other) for one in node_ids for other in node_ids if one != other}

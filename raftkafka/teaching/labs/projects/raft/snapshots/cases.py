@@ -15,7 +15,7 @@ from raftkafka.teaching.labs.projects.project import Case, Stage
 from raftkafka.teaching.labs.projects.raft.checker import LEADER_REQUESTS
 from raftkafka.teaching.labs.projects.raft.snapshots.driver import SnapshotDriver, random_run
 from raftkafka.teaching.labs.projects.raft.snapshots.moves import SnapshotPlayer
-from raftkafka.teaching.labs.projects.run import DELIVER, DROP, HOLD, ProjectRun
+from raftkafka.teaching.labs.projects.run import DELIVER, DROP, HOLD, ProjectRun, deliver_all
 
 LOG_LIMIT = 4
 SNAPSHOT_MS = 3_000
@@ -24,16 +24,10 @@ RESEND_MS = 2_000
 """The handout allows a leader 1 s to send a lost snapshot again."""
 
 
-def _deliver_all(target: Host, message: Message) -> Sequence[int]:
-    return DELIVER
-
-
 def _start(run: ProjectRun, *, log_limit: int = LOG_LIMIT) -> SnapshotDriver:
     """Elects n1, and lets all nodes apply one command."""
     raft = SnapshotDriver(run, log_limit=log_limit)
-    raft.elect(1)
-    raft.commit([1])
-    raft.await_applied(run.nodes)
+    raft.elect_and_apply(1)
     return raft
 
 
@@ -60,7 +54,7 @@ def _delay_snapshot_of_n3(raft: SnapshotDriver) -> None:
             raft.commit([1])
     raft.await_compacted([1])
     raft.commit([1], 2)
-    raft.rule = _deliver_all
+    raft.rule = deliver_all
 
 
 def _lose_first_snapshots(raft: SnapshotDriver) -> list[tuple[int, Message]]:
@@ -80,7 +74,7 @@ def _lose_snapshot(lost: list[tuple[int, Message]], target: Host, message: Messa
 
 def _commit_with_n3(raft: SnapshotDriver) -> None:
     """Demands a commit for which n1 needs n3. Until then n1 can take no newer snapshot, which could hide that it is stuck."""
-    raft.rule = _deliver_all
+    raft.rule = deliver_all
     isolation = raft.run.inject("isolate", 2)
     raft.commit([1])
     raft.await_applied([1, 3])
@@ -135,7 +129,7 @@ def vote_with_empty_log(run: ProjectRun) -> None:
     raft.await_applied([1, 2])
     raft.await_compacted([1, 2])
     run.inject("isolate", 1)
-    raft.rule = _deliver_all
+    raft.rule = deliver_all
     run.end(isolation)
     raft.elect(3, must_win=False)
     raft.elect(2)
@@ -218,7 +212,7 @@ def lost_snapshot(run: ProjectRun) -> None:
     has_snapshot = _leave_n3_behind(raft)
     if _lose_first_snapshots(raft):
         run.wait(60)
-        raft.rule = _deliver_all
+        raft.rule = deliver_all
         term, heard = raft.checker.leading.get(1), raft.checker.last_append.get(3)
         run.favour(1, without_timers=[3])
         has_heard = run.wait_until(lambda: raft.checker.last_append.get(3) is not heard, RESEND_MS)
@@ -249,7 +243,7 @@ def _lose_responses_to_snapshots(raft: SnapshotDriver) -> None:
         run.wait(1)  # A timer that was postponed fires now, which is no mistake.
         _require_no_election_after_snapshot(raft)
         run.favour(1)
-    raft.rule = _deliver_all
+    raft.rule = deliver_all
 
 
 def _require_no_election_after_snapshot(raft: SnapshotDriver) -> None:
@@ -317,7 +311,7 @@ def late_snapshots(run: ProjectRun) -> None:
     raft.commit([1], 2)
     raft.await_applied([3])
     copies = _first_and_last_of_each_kind(sent)
-    raft.rule = _deliver_all
+    raft.rule = deliver_all
     raft.deliver_again(copies)
     raft.rule = lambda target, message: DROP if target == 3 else DELIVER
     run.end(run.inject("power-off", 3))
@@ -402,7 +396,7 @@ def unheard_follower(run: ProjectRun) -> None:
         if restarts:
             run.end(run.inject("power-off", 3))
         raft.deliver_again(late)
-        raft.rule = _deliver_all
+        raft.rule = deliver_all
     raft.finish()
 
 

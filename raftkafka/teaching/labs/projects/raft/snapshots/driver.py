@@ -7,7 +7,7 @@ from raftkafka.teaching.labs.projects.interface import Message
 from raftkafka.teaching.labs.projects.process import POSTPONED_MS
 from raftkafka.teaching.labs.projects.raft.driver import RaftDriver, write_during_faults
 from raftkafka.teaching.labs.projects.raft.snapshots.checker import SnapshotChecker, start_of
-from raftkafka.teaching.labs.projects.run import DELIVER, ProjectRun, Rule
+from raftkafka.teaching.labs.projects.run import ProjectRun, Rule, deliver_all
 
 LOG_LIMITS = (0, 1, 2, 3, 5, 8)
 """The values of `env.log_limit` in random runs and in the search. Small limits make a snapshot part of nearly every repair of a log."""
@@ -20,7 +20,7 @@ class SnapshotDriver(RaftDriver):
 
     checker: SnapshotChecker
 
-    def __init__(self, run: ProjectRun, rule: Rule = lambda target, message: DELIVER, *, log_limit: int | None = None) -> None:
+    def __init__(self, run: ProjectRun, rule: Rule = deliver_all, *, log_limit: int | None = None) -> None:
         self.log_limit = run.world.rng("log-limit").choice(LOG_LIMITS) if log_limit is None else log_limit
         run.checker.log_limit = self.log_limit
         super().__init__(run, rule)

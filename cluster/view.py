@@ -196,12 +196,12 @@ async def view_over(connection: BrokerConnection, *, with_partitions: bool) -> C
     return ClusterView(fenced=fenced, quorum=quorum, partitions=partitions, may_hide_topics=is_partial)
 
 
-async def all_views(nodes: Sequence[NodeLayout], *, with_partitions: bool = True) -> dict[int, ClusterView | None]:
+async def all_views(nodes: Sequence[NodeLayout]) -> dict[int, ClusterView | None]:
     """Queries all nodes concurrently, and returns their views by node id."""
     views: dict[int, ClusterView | None] = {}
 
     async def ask(node: NodeLayout) -> None:
-        views[node.node_id] = await view_of(node, with_partitions=with_partitions)
+        views[node.node_id] = await view_of(node, with_partitions=True)
 
     async with trio.open_nursery() as nursery:
         for node in nodes:

@@ -57,17 +57,17 @@ async def remove_voter(client: ClusterClient, node_id: int) -> bool:
     raise ClusterError(f"the quorum has no new leader {VOTE_TIMEOUT_S:.0f} s after node {node_id} left it. Run this command again.")
 
 
-async def wait_until_voter(client: ClusterClient, node: NodeLayout, *, timeout_s: float = VOTE_TIMEOUT_S) -> None:
+async def wait_until_voter(client: ClusterClient, node: NodeLayout) -> None:
     """Waits until a controller is a voter and has replicated everything that was committed when this call began."""
     committed = (await describe_cluster(client)).quorum.high_watermark
-    with trio.move_on_after(timeout_s):
+    with trio.move_on_after(VOTE_TIMEOUT_S):
         while True:
             end_offset = (await describe_cluster(client)).quorum.end_offsets.get(node.node_id)
             if end_offset is not None and end_offset >= committed:
                 return
             await trio.sleep(_POLL_S)
     status = advise(node.cluster, "cluster-status")
-    raise ClusterError(f"node {node.node_id} has not caught up as a voter after {timeout_s:.0f} s. `{status}` shows the quorum.")
+    raise ClusterError(f"node {node.node_id} has not caught up as a voter after {VOTE_TIMEOUT_S:.0f} s. `{status}` shows the quorum.")
 
 
 def require_quorum_without(view: ClusterView, node: NodeLayout, alive: Sequence[int]) -> None:

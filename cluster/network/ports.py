@@ -83,9 +83,9 @@ class Reservation:
         """Returns the sockets that are reserved for these addresses. The caller must close them."""
         return [self._sockets.pop(address) for address in addresses if address in self._sockets]
 
-    def release(self, port: int, *, host: str = HOST) -> None:
+    def release(self, port: int) -> None:
         """Frees one port for a program that cannot inherit its socket."""
-        self._sockets.pop((host, port)).close()
+        self._sockets.pop((HOST, port)).close()
 
     def close(self) -> None:
         """Frees the ports that have not been handed over."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import statistics
-from collections import Counter
 from collections.abc import Iterator, Sequence
 
 import attrs
@@ -87,10 +86,9 @@ def _bursts_during_faults(seen: Observations, requests: Sequence[Request], *, al
         return
     first_second = int(all_requests[0].at_s)
     last_second = int(all_requests[-1].at_s)
-    counts = Counter(int(request.at_s) for request in requests)
-    usual_count = statistics.median(counts[second] for second in range(first_second, last_second + 1))
+    usual_count = statistics.median(len(by_second[second]) for second in range(first_second, last_second + 1))
     # Many processes may start at once under one client id, and they may all reconnect at once too.
-    count_at_start = counts[first_second] + counts[first_second + 1]
+    count_at_start = len(by_second[first_second]) + len(by_second[first_second + 1])
     limit = max(thresholds.STORM_FACTOR * usual_count, count_at_start)
     for burst in bursts:
         if len(burst) > limit and fault_during(seen.faults, burst[0].at_s, burst[-1].at_s):

@@ -44,7 +44,7 @@ def check_processes(seen: Observations) -> Iterator[Incident]:
             if not process.exit_code:
                 yield from _check_successful_exit(seen, process)
             elif not _was_restarted_after_forced_abort(seen, process):
-                yield from _check_crash(seen, process, process.exit_code)
+                yield from _check_crash(seen, process)
 
 
 def has_just_resumed(process: Process) -> bool:
@@ -80,16 +80,10 @@ def _was_restarted_after_forced_abort(seen: Observations, process: Process) -> b
     return not any(send.partition == last.partition and send.at_s > last.at_s and send.is_acknowledged for send in sends)
 
 
-def _check_crash(seen: Observations, process: Process, exit_code: int) -> Iterator[Incident]:
+def _check_crash(seen: Observations, process: Process) -> Iterator[Incident]:
     """Reports a process that has failed, and also that the application gave up if this was the last of several failures."""
     fault = fault_before(seen.faults, process.until_s)
-    yield Incident(
-        kind=kinds.CRASHED,
-        client=None,
-        fault=fault,
-        at_s=process.until_s,
-        example=f"{_subject(seen, process)} {_exit_text(exit_code)}.{_last_error_text(seen, process)}{_output_text(process)}",
-    )
+    yield _exit_incident(seen, process, kinds.CRASHED, fault, at_s=process.until_s)
     starts = [other for other in seen.processes if other.instance == process.instance]
     failure_count = sum(start.end is End.EXITED and not start.may_fail for start in starts)
     if process is starts[-1] and failure_count > 1:
@@ -135,19 +129,20 @@ def _had_started(seen: Observations, process: Process) -> bool:
     return has_produced and has_fetched
 
 
-def _exit_incident(seen: Observations, process: Process, kind: kinds.Kind, fault: FaultSpan | None, remark: str = "") -> Incident:
+def _exit_incident(
+    seen: Observations, process: Process, kind: kinds.Kind, fault: FaultSpan | None, remark: str = "", *, at_s: float | None = None
+) -> Incident:
     example = f"{_subject(seen, process)} {_exit_text(process.exit_code or 0)}{remark}."
-    return Incident(kind=kind, client=None, fault=fault, example=example + _last_error_text(seen, process) + _output_text(process))
+    return Incident(
+        kind=kind, client=None, fault=fault, at_s=at_s, example=example + _last_error_text(seen, process) + _output_text(process)
+    )
 
 
 def _check_successful_exit(seen: Observations, process: Process) -> Iterator[Incident]:
     """Reports a process that exited with code 0 during a fault while the run was feeding it. A supervisor may not restart it."""
     fault = fault_during(seen.faults, process.until_s, process.until_s)
-    if fault is None or not seen.inputs:
-        return
-    example = f"{_subject(seen, process)} exited with code 0 although its input continued."
-    example += _last_error_text(seen, process) + _output_text(process)
-    yield Incident(kind=kinds.GAVE_UP, client=None, fault=fault, at_s=process.until_s, example=example)
+    if fault is not None and seen.inputs:
+        yield _exit_incident(seen, process, kinds.GAVE_UP, fault, " although its input continued", at_s=process.until_s)
 
 
 def _check_shutdown(seen: Observations, process: Process) -> Iterator[Incident]:

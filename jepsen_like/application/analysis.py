@@ -5,7 +5,6 @@ A run fails if it has a finding that the criteria do not allow. Otherwise it pas
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 
 import attrs
@@ -324,11 +323,8 @@ class _Analysis:
 
     def _unread_at_exit(self) -> Iterator[str]:
         """Yields what an application left unread when it exited with code 0. A batch job leaves only records that came at its very end."""
-        last_records: Counter[str] = Counter()
-        for partition, sends in self._logs.stored.items():
-            last_records[partition.topic] += sum(send.header.record_count for send in sends if send.at_s > self._seen.end_s - SETTLE_S)
         for lag in self._state.lags:
-            if lag.unfetched > last_records[lag.topic]:
+            if lag.unfetched > self._logs.count_stored_after([lag.topic], self._seen.end_s - SETTLE_S):
                 yield f"The application exited before group {lag.group} had fetched {counted(lag.unfetched, 'record')} of {lag.topic}."
 
     def _check_requests(self, seen: Observations) -> None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import enum
 from bisect import bisect_right
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from functools import cached_property
 from itertools import accumulate
 from operator import itemgetter
@@ -126,6 +126,14 @@ class Logs(Outcomes):
     def offsets(self, partition: Partition) -> Offsets:
         """Returns the offsets of the records that a `read_committed` consumer finds in a partition."""
         return self._offsets.get(partition) or Offsets(())
+
+    def count_stored_after(self, topics: Collection[str], after_s: float) -> int:
+        """Returns the number of stored records that were sent to these topics after a time."""
+        count = 0
+        for partition, sends in self.stored.items():
+            if partition.topic in topics:
+                count += sum(send.header.record_count for send in sends if send.at_s > after_s)
+        return count
 
     def _repeats(self) -> Iterator[tuple[Send, Send]]:
         """Yields each batch that a broker acknowledged without appending it, and the appended batch with its sequence numbers."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 
 import attrs
 
@@ -47,7 +47,7 @@ def silent_consumers(seen: Observations, logs: Logs, readings: Sequence[Reading]
             continue
         if clients.is_replaced(seen, consumer, [other for other in consumers if _are_alike(consumer, other)]):
             continue
-        count = _count_records_after(logs, consumer.topics, consumer.last_s)
+        count = logs.count_stored_after(consumer.topics, consumer.last_s)
         if count:
             text = (
                 f"Its last request as a consumer was at {seen.when(consumer.last_s)}. "
@@ -119,11 +119,3 @@ def _are_alike(one: _Consumer, other: _Consumer) -> bool:
     if one.topics & other.topics:
         return True
     return one.last_event is not None and other.last_event is not None and one.last_event.group == other.last_event.group
-
-
-def _count_records_after(logs: Logs, topics: Collection[str], after_s: float) -> int:
-    count = 0
-    for partition, sends in logs.stored.items():
-        if partition.topic in topics:
-            count += sum(send.header.record_count for send in sends if send.at_s > after_s)
-    return count

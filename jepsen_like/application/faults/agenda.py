@@ -73,10 +73,6 @@ class Agenda:
         return self._runner.why_not_working or (FAILED_FAST if self._claims.is_stopped else None)
 
     @property
-    def are_instances_reachable(self) -> bool:
-        return self._runner.are_instances_reachable
-
-    @property
     def is_over_budget(self) -> bool:
         return any(result.reason == OVER_BUDGET for result in self._results.values())
 

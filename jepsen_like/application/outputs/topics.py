@@ -51,10 +51,6 @@ class TopicReader:
         for send in sends:
             self._search(send)
 
-    def ids(self) -> Collection[str]:
-        """Returns the ids that any of the batches contains."""
-        return self._records.keys()
-
     def sent(self, record_id: str) -> list[SentRecord]:
         """Returns every attempt to produce a record with the id, in order of time."""
         return list(self._records.get(record_id, ()))
@@ -65,7 +61,7 @@ class TopicReader:
 
     def appearances(self, logs: Logs) -> Appearances:
         found = {}
-        for record_id in self.ids():
+        for record_id in self._records:
             if records := self.stored(record_id, logs):
                 found[record_id] = [record.as_appearance() for record in records]
         return found

@@ -36,13 +36,10 @@ class ProgressLine:
             self._run_session.update(Text(text))
         elif elapsed_s - self._shown_s >= PLAIN_EVERY_S:
             self._shown_s = elapsed_s
-            self._print(text)
+            self.say(text)
 
     def say(self, text: str) -> None:
         """Prints a permanent line."""
-        self._print(text)
-
-    def _print(self, text: str) -> None:
         if self._is_quiet:
             return
         self._console.print(text, markup=False, soft_wrap=True)

@@ -29,39 +29,29 @@ FAILED_FAST = "--fail-fast ended the run"
 _SHOWN_IN_MINUTES_S = 115
 
 
+@attrs.define(eq=False)
 class Agenda:
     """Within `reporting`, `add` the trials, and `run` or `omit` each of the `pending` ones.
 
     `deadline_s` is the Unix time at which the budget ends. `check_suspicions` is that of `--fail-fast`, and `note` writes to the fault log.
     """
 
-    def __init__(
-        self,
-        application: Application,
-        runner: TrialRunner,
-        *,
-        watch: Watch,
-        ending: Ending,
-        claims: Claims,
-        deadline_s: float,
-        note: Callable[[str], None],
-        check_suspicions: Callable[[], None] | None,
-    ) -> None:
-        self.trials: list[Trial] = []
-        self.round_left_s: float | None = None
-        """What is left of `--time`. The trials of the round take that long, however many there are."""
-        self._application = application
-        self._runner = runner
-        self._watch = watch
-        self._ending = ending
-        self._claims = claims
-        self._deadline_s = deadline_s
-        self._note = note
-        self._check_suspicions = check_suspicions
-        self._results: dict[str, TrialResult] = {}
-        self._expected_s: dict[str, float] = {}
-        """The estimate for each selected trial of this shard."""
-        self._slowdowns = estimates.Slowdowns()
+    _application: Application
+    _runner: TrialRunner
+    _watch: Watch
+    _ending: Ending
+    _claims: Claims
+    _deadline_s: float
+    _note: Callable[[str], None]
+    _check_suspicions: Callable[[], None] | None
+
+    trials: list[Trial] = attrs.field(init=False, factory=list)
+    round_left_s: float | None = attrs.field(init=False, default=None)
+    """What is left of `--time`. The trials of the round take that long, however many there are."""
+    _results: dict[str, TrialResult] = attrs.field(init=False, factory=dict)
+    _expected_s: dict[str, float] = attrs.field(init=False, factory=dict)
+    """The estimate for each selected trial of this shard."""
+    _slowdowns: estimates.Slowdowns = attrs.field(init=False, factory=estimates.Slowdowns)
 
     @property
     def pending(self) -> list[Trial]:

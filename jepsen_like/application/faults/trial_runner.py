@@ -35,7 +35,6 @@ from jepsen_like.application.trial_results import TrialOutcome, TrialResult
 from jepsen_like.application.verdict import Criteria, Ending, Reason
 from raftkafka.cluster.faults.plans import Step
 from raftkafka.cluster.layout import ClusterError
-from raftkafka.cluster.nodes import Nodes
 from raftkafka.faults.kinds import KINDS
 
 FOLLOWER_FETCH_TIMEOUT_S = 15.0
@@ -43,34 +42,23 @@ OUT_OF_REACH = "the run cannot kill or pause the instances"
 _NO_OUTPUT_IN_PAUSE = "The output in some pauses of the input, because the run did not see the last inputs reach it even without a fault."
 
 
+@attrs.define(eq=False, slots=False)
 class TrialRunner:
     """Adds the recoveries to `ending`, and whatever keeps the run from passing."""
 
-    def __init__(
-        self,
-        cluster: Nodes,
-        instances: Instances,
-        *,
-        application: Application,
-        criteria: Criteria,
-        schedule: FaultSchedule,
-        watch: Watch,
-        recovery: RecoveryWait,
-        loads: Loads,
-        ending: Ending,
-    ) -> None:
-        self.why_not_working: str | None = None
-        """Why further trials would test nothing, as a clause."""
-        self.are_instances_reachable = True
-        self._instances = instances
-        self._application = application
-        self._criteria = criteria
-        self._schedule = schedule
-        self._watch = watch
-        self._recovery = recovery
-        self._ending = ending
-        self._loads = loads
-        self._holds = Holds(cluster, schedule=schedule, watch=watch, loads=loads)
+    _instances: Instances
+    _holds: Holds
+    _application: Application
+    _criteria: Criteria
+    _schedule: FaultSchedule
+    _watch: Watch
+    _recovery: RecoveryWait
+    _loads: Loads
+    _ending: Ending
+
+    why_not_working: str | None = attrs.field(init=False, default=None)
+    """Why further trials would test nothing, as a clause."""
+    are_instances_reachable: bool = attrs.field(init=False, default=True)
 
     def run(self, trial: Trial) -> TrialResult:
         """Injects a trial until it lands, or until its attempts are used up. The application must be working. Raises `ApplicationEnded`."""

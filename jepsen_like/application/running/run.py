@@ -29,6 +29,7 @@ from jepsen_like.application.diagnosis.broker_access import BrokerAccess
 from jepsen_like.application.faults.agenda import Agenda
 from jepsen_like.application.faults.claims import Claims
 from jepsen_like.application.faults.default_faults import DefaultFaults, expected_duration_s
+from jepsen_like.application.faults.holds import Holds
 from jepsen_like.application.faults.instance_faults import InstanceFaults
 from jepsen_like.application.faults.loads import Loads
 from jepsen_like.application.faults.plan_trials import has_trials, trials_of_plan
@@ -348,15 +349,16 @@ class _Run:
         if self._application.has_own_faults and not has_trials(self._plan):
             schedule.follow(self._plan, time_s=options.time_s, completes=options.min_after_plan_s is not None, between=fail_fast)
             return
+        loads = Loads(self._watch, self._flow)
         runner = TrialRunner(
-            self.cluster,
             self._instances,
+            Holds(self.cluster, schedule=schedule, watch=self._watch, loads=loads),
             application=self._application,
             criteria=self.criteria,
             schedule=schedule,
             watch=self._watch,
             recovery=recovery,
-            loads=Loads(self._watch, self._flow),
+            loads=loads,
             ending=self.ending,
         )
         agenda = Agenda(

@@ -18,7 +18,7 @@ from __future__ import annotations
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 import attrs
@@ -48,7 +48,7 @@ from jepsen_like.history import read_history
 from raftkafka.base import log_files
 from raftkafka.base.atomic_files import write_atomically
 from raftkafka.cluster.apache_kafka import KafkaUnavailable
-from raftkafka.cluster.faults.plans import faults_named
+from raftkafka.cluster.faults.plans import Step, faults_named
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.options.settings import node_settings
@@ -77,7 +77,7 @@ def run_chaos(options: Options) -> RunResult:
     raise_open_file_limit()  # the clients and proxies need more than the 256 descriptors that macOS allows by default
     running = _running(options)
     _check_settings(options)
-    nemesis = _nemesis(options, running.node_ids if running is not None else range(1, options.node_count + 1))
+    plan = checked_plan(options, running.node_ids if running is not None else range(1, options.node_count + 1))
     directory = report_directory(options)
     scratch = Path(tempfile.mkdtemp(prefix="raftkafka-chaos-"))
     with ProgressLine() as line:
@@ -103,7 +103,7 @@ def run_chaos(options: Options) -> RunResult:
             load = Load(target, options.workload, seed=options.seed, reaper=reaper, log=directory / "clients.log")
             try:
                 _prepare(options, cluster, load, directory, line)
-                _run_workload(options, nemesis, cluster, load, directory, report, line)
+                _run_workload(options, plan, cluster, load, directory, report, line)
             except ClientFailed as error:
                 raise ChaosError(f"the run could not be completed, because {error}") from None
             finally:
@@ -132,15 +132,6 @@ def _check_settings(options: Options) -> None:
         node_settings(options.settings, like_kafka=options.like_kafka)
     except ClusterError as error:
         raise InvalidOptions(str(error)) from None
-
-
-MakeNemesis = Callable[[Nodes, Recording, threading.Event], Nemesis]
-
-
-def _nemesis(options: Options, node_ids: Sequence[int]) -> MakeNemesis:
-    """Returns a factory for the fault injector, which follows the script or else a random plan from the seed."""
-    plan = checked_plan(options, node_ids)
-    return lambda cluster, recording, stop: Nemesis(cluster=cluster, plan=plan, recording=recording, stop=stop)
 
 
 def _make(options: Options, scratch: Path) -> Nodes:
@@ -184,7 +175,7 @@ def _prepare(options: Options, cluster: Nodes, load: Load, directory: Path, line
 
 
 def _run_workload(
-    options: Options, make_nemesis: MakeNemesis, cluster: Nodes, load: Load, directory: Path, report: Report, line: ProgressLine
+    options: Options, plan: Sequence[Step], cluster: Nodes, load: Load, directory: Path, report: Report, line: ProgressLine
 ) -> None:
     """Runs the workload and the faults, heals, and reads everything back. Ctrl-C skips ahead, so that the report is still written."""
     shares = options.workload.consumers is Consumers.SHARE
@@ -202,7 +193,7 @@ def _run_workload(
     }
     recording = Recording(directory / "history.jsonl", checker_options)
     stop = threading.Event()
-    nemesis = make_nemesis(cluster, recording, stop)
+    nemesis = Nemesis(cluster=cluster, plan=plan, recording=recording, stop=stop)
     monitor = AvailabilityMonitor(cluster=cluster, recording=recording, stop=stop)
     report.unread_reason = "the run was interrupted twice."
     try:

@@ -16,16 +16,16 @@ from jepsen_like.checker import Outage, Outcome, Verdict
 from jepsen_like.checker.verdict import ONLY_AFTER_FINAL_READS
 
 
-@attrs.define(eq=False)
+@attrs.define(eq=False, kw_only=True)
 class Report:
     """The facts about a run that are not in its history. `notes` and `fault_log` grow during the run."""
 
     options: Mapping[str, str]
     version: str
     settings: Mapping[str, str]
-    notes: list[str]
-    fault_log: list[str]
-    crashes: list[str]
+    notes: list[str] = attrs.field(factory=list)
+    fault_log: list[str] = attrs.field(factory=list)
+    crashes: list[str] = attrs.field(factory=list)
     seed: int
     command: str = ""
     """The command that repeats the run."""

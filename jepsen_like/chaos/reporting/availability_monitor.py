@@ -75,25 +75,14 @@ def fault_impacts(samples: Sequence[Sample], spans: Iterable[FaultSpan]) -> list
     """Returns the impact of the whole run and of each fault. The recovery after a fault counts towards it until the next fault begins."""
     ordered = sorted(spans, key=lambda span: span.begin_ns)
     end_s = samples[-1].at_s if samples else 0.0
-    rows = [
-        FaultImpact(
-            fault=WHOLE_RUN, times=1, offline_s=_longest(samples, "offline"), under_replicated_s=_longest(samples, "under_replicated")
-        )
-    ]
+    rows = [_impact(WHOLE_RUN, [samples])]
     periods: dict[str, list[tuple[float, float]]] = {}
     for span, following in zip_longest(ordered, ordered[1:]):
         until_s = end_s if following is None else following.begin_ns / 1e9
         periods.setdefault(span.fault, []).append((span.begin_ns / 1e9, max(until_s, span.end_ns / 1e9)))
     for fault, times in sorted(periods.items()):
         during = [[sample for sample in samples if begin_s <= sample.at_s <= until_s] for begin_s, until_s in times]
-        rows.append(
-            FaultImpact(
-                fault=fault,
-                times=len(times),
-                offline_s=max(_longest(each, "offline") for each in during),
-                under_replicated_s=max(_longest(each, "under_replicated") for each in during),
-            )
-        )
+        rows.append(_impact(fault, during))
     return rows
 
 
@@ -103,6 +92,15 @@ def sampled_outages(samples: Sequence[Sample], spans: Sequence[FaultSpan], *, mi
         Outage(begin_s=begin_s, end_s=end_s, subject="any topic", fault=faults_during(spans, begin_s * 1e9, end_s * 1e9))
         for begin_s, end_s in _periods(samples, "offline")
         if end_s - begin_s >= min_s
+    )
+
+
+def _impact(fault: str, occurrences: Sequence[Sequence[Sample]]) -> FaultImpact:
+    return FaultImpact(
+        fault=fault,
+        times=len(occurrences),
+        offline_s=max(_longest(samples, "offline") for samples in occurrences),
+        under_replicated_s=max(_longest(samples, "under_replicated") for samples in occurrences),
     )
 
 

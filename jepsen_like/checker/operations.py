@@ -33,19 +33,19 @@ class Completion:
     process: Process
     f: str
     value: Any
-    sends: list[tuple[str, int | None, int]]
+    sends: list[tuple[str, int | None, int]] = attrs.field(factory=list)
     """The key, the offset if known, and the value of each send."""
-    reads: dict[str, list[Any]]
+    reads: dict[str, list[Any]] = attrs.field(factory=dict)
     """The [offset, value] pairs of each key, in the order in which they were received."""
-    rebalanced: frozenset[str]
+    rebalanced: frozenset[str] = frozenset()
     """The keys that were rebalanced during the operation. Their order within it is not checked."""
-    resent: list[tuple[str, int]]
+    resent: list[tuple[str, int]] = attrs.field(factory=list)
     """A (key, value) pair for each time that a value was retried because no response arrived."""
-    consumed: dict[str, dict[str, int]]
+    consumed: dict[str, dict[str, int]] = attrs.field(factory=dict)
     """The offsets that this transaction commits, by group and key."""
-    producer: int | None
+    producer: int | None = None
     """The pipelined producer that this send belongs to."""
-    leaders: list[tuple[str, int, int]]
+    leaders: list[tuple[str, int, int]] = attrs.field(factory=list)
     """The key, the node id and the leader epoch of each acknowledgement whose origin is known."""
 
     @property
@@ -87,55 +87,40 @@ def completions_of(history: History) -> list[Completion]:
 
 
 def _completion(invoked: Op, ended: Op | None) -> Completion:
-    value = invoked.value if ended is None or ended.value is None else ended.value
-    sends: list[tuple[str, int | None, int]] = []
-    reads: dict[str, list[Any]] = {}
-    rebalanced: frozenset[str] = frozenset()
-    resent: list[tuple[str, int]] = []
-    consumed: dict[str, dict[str, int]] = {}
-    producer: int | None = None
-    leaders: list[tuple[str, int, int]] = []
-    f = invoked.f
-    if f in ("send", "poll", "txn", "probe"):
-        for micro in value or ():
+    completion = Completion(
+        index=invoked.index if ended is None else ended.index,
+        invoke_index=invoked.index,
+        invoke_ns=invoked.time_ns,
+        end_ns=NEVER_NS if ended is None else ended.time_ns,
+        type=OpType.INFO if ended is None else ended.type,
+        process=invoked.process,
+        f=invoked.f,
+        value=invoked.value if ended is None or ended.value is None else ended.value,
+    )
+    if completion.f in ("send", "poll", "txn", "probe"):
+        for micro in completion.value or ():
             kind = micro[0]
             if kind == "send":
                 result = micro[2]
-                sends.append((micro[1], None, result) if isinstance(result, int) else (micro[1], result[0], result[1]))
+                completion.sends.append((micro[1], None, result) if isinstance(result, int) else (micro[1], result[0], result[1]))
             elif kind == "resent":
-                resent.append((micro[1], micro[2]))
+                completion.resent.append((micro[1], micro[2]))
             elif kind == "producer":
-                producer = micro[1]
+                completion.producer = micro[1]
             elif kind == "leader":
-                leaders.append((micro[1], micro[2], micro[3]))
+                completion.leaders.append((micro[1], micro[2], micro[3]))
             elif kind == "offsets":
-                consumed.setdefault(micro[1], {}).update(micro[2])
+                completion.consumed.setdefault(micro[1], {}).update(micro[2])
             elif kind == "poll":
                 if len(micro) > 1:
                     for key, records in micro[1].items():
-                        if key in reads:
-                            reads[key] = [*reads[key], *records]
+                        if key in completion.reads:
+                            completion.reads[key] = [*completion.reads[key], *records]
                         elif records:
-                            reads[key] = records
+                            completion.reads[key] = records
             else:
-                rebalanced |= frozenset(micro[1])
-    return Completion(
-        invoked.index if ended is None else ended.index,
-        invoked.index,
-        invoked.time_ns,
-        NEVER_NS if ended is None else ended.time_ns,
-        OpType.INFO if ended is None else ended.type,
-        invoked.process,
-        f,
-        value,
-        sends,
-        reads,
-        rebalanced,
-        resent,
-        consumed,
-        producer,
-        leaders,
-    )
+                completion.rebalanced |= frozenset(micro[1])
+    return completion
 
 
 class Deletion(NamedTuple):

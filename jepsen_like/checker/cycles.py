@@ -183,20 +183,12 @@ def strongly_connected(edges: Edges) -> Iterator[list[int]]:
                     parent = work[-1][0]
                     low[parent] = min(low[parent], low[node])
                 if low[node] == order[node]:
-                    place = _place(stack, node)
-                    component = stack[place:]
-                    del stack[place:]
-                    for each in component:
-                        on_stack[each] = False
+                    component = []
+                    while on_stack[node]:
+                        member = stack.pop()
+                        on_stack[member] = False
+                        component.append(member)
                     yield sorted(component)
-
-
-def _place(stack: list[int], node: int) -> int:
-    """Returns a node's index in the stack. It searches from the top, so the cost is the size of the component."""
-    place = len(stack) - 1
-    while stack[place] != node:
-        place -= 1
-    return place
 
 
 def _cycle_of(graph: Graph, component: list[int]) -> Anomaly:

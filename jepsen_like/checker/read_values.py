@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from jepsen_like.checker.operations import Completion, HistoryIndex
+from jepsen_like.checker.operations import HistoryIndex
 from jepsen_like.checker.values import Anomaly
 from jepsen_like.history import OpType
 
@@ -40,12 +40,7 @@ def invented_reads(indexed: HistoryIndex) -> Iterator[Anomaly]:
 def precommitted_reads(indexed: HistoryIndex) -> Iterator[Anomaly]:
     """Finds operations that read their own writes, which are not committed until the operation completes."""
     for each in indexed.completions:
-        if each.sends and each.reads and each.type is not OpType.INVOKE:
-            yield from _precommitted(each)
-
-
-def _precommitted(each: Completion) -> Iterator[Anomaly]:
-    for key, _, value in each.sends:
-        if any(record[1] == value for record in each.reads.get(key, ())):
-            text = f"an operation read its own value {value} of {key} before it was committed"
-            yield Anomaly(kind="precommitted-read", key=key, text=text, operations=each.operations)
+        for key, _, value in each.sends:
+            if key in each.reads and any(record[1] == value for record in each.reads[key]):
+                text = f"an operation read its own value {value} of {key} before it was committed"
+                yield Anomaly(kind="precommitted-read", key=key, text=text, operations=each.operations)

@@ -10,6 +10,7 @@ Source: docs/chaos/checker.md. All `commit` and `committed` operations belong to
 from __future__ import annotations
 
 import bisect
+import itertools
 from collections.abc import Iterator
 
 import attrs
@@ -41,12 +42,9 @@ def group_offset_anomalies(indexed: HistoryIndex) -> Iterator[Anomaly]:
 
 
 def _check_register(key: str, register: _Register) -> Iterator[Anomaly]:
-    certain = sorted(
-        [(each.index, each.invoke_index, offset, each) for offset, each in register.commits if each.ok]
-        + [(each.index, each.invoke_index, offset, each) for offset, each in register.reads],
-        key=lambda event: event[0],
-    )
-    ends = [event[0] for event in certain]
+    acknowledged = [(offset, each) for offset, each in register.commits if each.ok]
+    certain = sorted([*acknowledged, *register.reads], key=lambda event: event[1].index)
+    ends = [each.index for _, each in certain]
     latest = _latest_of_two_offsets(certain)
     commits: dict[int | None, list[Completion]] = {}
     for offset, each in register.commits:
@@ -66,16 +64,13 @@ def _check_register(key: str, register: _Register) -> Iterator[Anomaly]:
                 break
 
 
-_Event = tuple[int, int, int | None, Completion]
-
-
-def _latest_of_two_offsets(certain: list[_Event]) -> list[list[tuple[int, int | None, Completion]]]:
+def _latest_of_two_offsets(certain: list[tuple[int | None, Completion]]) -> list[list[tuple[int, int | None, Completion]]]:
     """Returns, for each prefix of the events, the event that began last, and the last to begin among those with a different offset."""
     result: list[list[tuple[int, int | None, Completion]]] = []
     best: list[tuple[int, int | None, Completion]] = []
-    for _, begun, offset, each in certain:
+    for offset, each in certain:
         by_offset: dict[int | None, tuple[int, int | None, Completion]] = {}
-        for candidate in (*best, (begun, offset, each)):
+        for candidate in (*best, (each.invoke_index, offset, each)):
             known = by_offset.get(candidate[1])
             if known is None or candidate[0] > known[0]:
                 by_offset[candidate[1]] = candidate
@@ -87,11 +82,8 @@ def _latest_of_two_offsets(certain: list[_Event]) -> list[list[tuple[int, int | 
 def _spans(commits: list[Completion]) -> tuple[list[int], list[int]]:
     """Returns the sorted starts of an offset's commits, and the running maximum of their completions."""
     commits = sorted(commits, key=lambda each: each.invoke_index)
-    latest: list[int] = []
-    for each in commits:
-        end = each.index if each.ok else NEVER_NS
-        latest.append(max(end, latest[-1]) if latest else end)
-    return [each.invoke_index for each in commits], latest
+    ends = [each.index if each.ok else NEVER_NS for each in commits]
+    return [each.invoke_index for each in commits], list(itertools.accumulate(ends, max))
 
 
 def _last_end(spans: tuple[list[int], list[int]] | None, index: int) -> int | None:

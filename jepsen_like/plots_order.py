@@ -9,7 +9,7 @@ Source: docs/chaos/checker.md (the orders of jepsen.tests.kafka).
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 
 import attrs
 
@@ -43,7 +43,8 @@ def order_svg(history: History, key: str, *, anomalies: Sequence[Anomaly] = ()) 
     order = version_orders(indexed).get(key)
     if order is None or not order.offsets:
         return svg.document(60, f"Order of {key}: no offset is known", [])
-    rows = [row for row in map(_row_maker(key), indexed.completions) if row.sent or row.read]
+    all_rows = (_row(each, key) for each in indexed.completions)
+    rows = [row for row in all_rows if row.sent or row.read]
     rows.sort(key=lambda row: row.completion.index)
     missing = {value for value in indexed.committed.get(key, {}) if value not in indexed.ok_read.get(key, {})}
     offsets = _columns(order, rows, anomalies, missing)
@@ -53,12 +54,9 @@ def order_svg(history: History, key: str, *, anomalies: Sequence[Anomaly] = ()) 
     return _picture(order, rows, offsets, missing, len(order.offsets))
 
 
-def _row_maker(key: str) -> Callable[[Completion], _Row]:
-    def row(each: Completion) -> _Row:
-        sent = tuple((offset, value) for sent_key, offset, value in each.sends if sent_key == key and offset is not None)
-        return _Row(completion=each, sent=sent, read=tuple((record[0], record[1]) for record in each.reads.get(key, ())))
-
-    return row
+def _row(each: Completion, key: str) -> _Row:
+    sent = tuple((offset, value) for sent_key, offset, value in each.sends if sent_key == key and offset is not None)
+    return _Row(completion=each, sent=sent, read=tuple((record[0], record[1]) for record in each.reads.get(key, ())))
 
 
 def _columns(order: VersionOrder, rows: Sequence[_Row], anomalies: Sequence[Anomaly], missing: set[int]) -> list[int]:
@@ -103,10 +101,8 @@ def _picture(order: VersionOrder, rows: Sequence[_Row], offsets: Sequence[int], 
     entries = [
         Legend(colour=SENT_FILL, word="sent here"),
         Legend(colour=READ_FILL, word="read here"),
-        *(
-            Legend(colour=colour, word=word)
-            for colour, word in ((CONFLICTS[0], "two values at one offset:"), (CONFLICTS[1], "a colour for each"))
-        ),
+        Legend(colour=CONFLICTS[0], word="two values at one offset:"),
+        Legend(colour=CONFLICTS[1], word="a colour for each"),
         Legend(colour="#fff", word="black frame: duplicated, or never read"),
     ]
     words, height = svg.legend(entries, x=8, y=bottom + 12)

@@ -16,7 +16,7 @@ from jepsen_like.application.inputs.command_reports import ReportReader
 from jepsen_like.application.inputs.ledger import Ledger
 from jepsen_like.application.inputs.settings import InputRecord
 from jepsen_like.application.inputs.source import FeedError
-from jepsen_like.application.processes.command import Command
+from jepsen_like.application.processes.command import CANNOT_EXECUTE, Command
 
 StartCommand = Callable[[str, int, int], Command]
 """Starts a shell command with the given file descriptors as its standard input and its standard output."""
@@ -27,8 +27,6 @@ RESTART_PAUSE_S = 1.0
 _STOP_GRACE_S = 3.0
 _UNBUFFERED = "export PYTHONUNBUFFERED=1; "
 """Python would otherwise hold back the reports until it has printed thousands of bytes."""
-_CANNOT_EXECUTE = (126, 127)
-"""The shell's exit codes for a command that is not executable, or not found."""
 
 
 class _Running(NamedTuple):
@@ -131,7 +129,7 @@ class CommandSource:
             self._reports.read(last_line)
         else:
             self._log(last_line)  # It may be only the beginning of an id.
-        if exit_code in _CANNOT_EXECUTE and not self._reports.has_reports:
+        if exit_code in CANNOT_EXECUTE and not self._reports.has_reports:
             raise FeedError(self._exit_failure)
 
     def _log(self, line: str) -> None:

@@ -23,6 +23,8 @@ import psutil
 from raftkafka.cluster.process_control.process_table import is_alive
 from raftkafka.cluster.waiting import poll_until
 
+CANNOT_EXECUTE = (126, 127)
+"""The shell's exit codes for a command that is not executable, or not found."""
 _SYSTEM_SHELL = "/bin/sh"
 _KEEP_EXIT_CODE = "trap 'exit $?' TERM; "
 """Without this, SIGTERM would end the shell before the application, whose exit code would be lost."""

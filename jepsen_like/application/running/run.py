@@ -46,6 +46,7 @@ from jepsen_like.application.live.watch import ApplicationEnded, Watch
 from jepsen_like.application.measurements import Measurements
 from jepsen_like.application.measuring.baseline import NO_REQUEST_TEXT, Baseline
 from jepsen_like.application.observations import End, Observations, Process
+from jepsen_like.application.processes.command import CANNOT_EXECUTE
 from jepsen_like.application.processes.environment import BOOTSTRAP_VARIABLE
 from jepsen_like.application.processes.instances import Instances
 from jepsen_like.application.processes.launcher import Launcher
@@ -75,9 +76,6 @@ from raftkafka.cluster.network.advertising import ALL_INTERFACES
 from raftkafka.cluster.waiting import poll_until
 from raftkafka.faults.kinds import KINDS, Runtime
 from raftkafka.operating_system import raise_open_file_limit
-
-_CANNOT_EXECUTE = (126, 127)
-"""The shell's exit codes for a command that is not executable, or not found."""
 
 
 @attrs.frozen(kw_only=True)
@@ -305,7 +303,7 @@ class _Run:
             has_begun = activity.has_begun(seen)
         for process in self._instances.processes:
             log_name = self._launcher.log_name(process.instance)
-            if process.exit_code in _CANNOT_EXECUTE and not has_begun:
+            if process.exit_code in CANNOT_EXECUTE and not has_begun:
                 raise SetupFailed(Symptom.NOT_STARTED, f"the --run command could not be started: {process.last_output}", log_name=log_name)
             if process.end is End.EXITED and process.exit_code:
                 text = f"Before any fault, {self._name_of(process.instance)} exited with code {process.exit_code}."

@@ -37,7 +37,7 @@ from raftkafka.protocol.messages.offset_commit import (
 )
 from raftkafka.protocol.messages.produce import ProduceRequest
 from raftkafka.replication import fetch_service
-from raftkafka.storage.lifecycle import loading as log_loading
+from raftkafka.storage import log_manager
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import build_batch
 from tests.broker.one_node import OneNode
@@ -213,13 +213,13 @@ def test_exception_in_retention_or_compaction_is_contained(monkeypatch: pytest.M
 
 def test_exception_while_opening_a_log_fails_only_its_partition(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
     node.create_topic("good")
-    opening_log = log_loading.opening_log
+    opening_log = log_manager.opening_log
 
     def open_but_one(disk: Any, directory: str, **about: Any) -> Any:
         return fail() if directory.endswith("t-0") else opening_log(disk, directory, **about)
 
     with monkeypatch.context() as patch:
-        patch.setattr(log_loading, "opening_log", open_but_one)
+        patch.setattr(log_manager, "opening_log", open_but_one)
         node.restart()
         node.run(10_000)
     assert produce_values(node, "good", b"a").error_code == ErrorCode.NONE

@@ -33,7 +33,7 @@ class GroupShard:
         self.free_memory = table.state.free_memory
 
     def begin(self, instant: Instant) -> CooperativeTask:
-        """Gives every member a full session timeout, and rebalances each classic group that exceeds the maximum size."""
+        """Gives every member a full session timeout. Rebalances each classic group that is too large, or whose record names no leader."""
         table = self.table
         yield from table.state.finish_loading()
         for group_id in [group_id for group_id, metadata in table.state.groups.items() if metadata is not None and metadata.members]:
@@ -43,6 +43,8 @@ class GroupShard:
             yield from start_session_timers(table, group)
             if len(group.members) > table.settings.group_max_size:
                 prepare_rebalance(table, group, "the group is larger than group.max.size", table.now())
+            elif (stored := table.state.groups.get(group_id)) is not None and stored.leader is None:
+                prepare_rebalance(table, group, "the group has not rebalanced since its downgrade", table.now())
         for consumer_group in list(table.consumers.values()):
             from raftkafka.group.consumer.member_timers import start_timers_after_load  # deferred to shorten startup
 

@@ -53,6 +53,26 @@ def test_downgrade_by_a_static_member_rebalances_while_partitions_are_moving() -
     assert (len(waiting.partitions), sorted(waiting.partitions + successor.partitions)) == (2, [0, 1, 2, 3])
 
 
+def test_rebalance_after_a_downgrade_survives_a_failover() -> None:
+    world = World()
+    old, new = Classic(world), Member(world, "N")
+    classic_group(world, old)
+    new.join()
+    for _ in range(3):
+        world.advance(10)
+        old.beat()
+        reconcile_all(new, rounds=1)
+    assert len(old.partitions) == 2
+    new.leave()
+    world.fail_over()
+    for _ in range(3):
+        old.beat()
+    assert old.partitions == [0, 1, 2, 3]
+    generation = old.generation
+    world.fail_over()
+    assert (old.beat(), old.generation) == (ErrorCode.NONE, generation)
+
+
 def test_classic_members_take_over_from_a_crashed_member_if_the_group_cannot_be_downgraded() -> None:
     world = World(group_consumer_migration_policy="upgrade")
     old, crashed = Classic(world), Member(world, "N")

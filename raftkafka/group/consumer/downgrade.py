@@ -4,6 +4,9 @@ The group epoch becomes the generation, so a member that has not reached that ep
 `group.consumer.migration.policy` may forbid the downgrade, and the group then stays a consumer group. An empty group is converted
 regardless of the policy.
 
+A classic group usually rebalances after the downgrade. Its record then names no leader, so that a new coordinator starts the rebalance
+again. No other trace of the departed member is left in the log.
+
 For a large group, a background task prepares the records and writes them in one step. It starts over if the group has changed in the
 meantime. Until the write, the group is still a consumer group and its members keep their partitions.
 
@@ -70,7 +73,7 @@ def _downgrade_in_steps(table: GroupTable, group: ConsumerGroup, reason: str) ->
     try:
         while table.consumers.get(group.group_id) is group and can_downgrade(table, group):
             seen = group.copy()
-            successor = yield from _prepare_downgrade(seen, seen, table.topics, table.now())
+            successor = yield from _prepare_downgrade(seen, seen, table.topics, table.now(), rebalances=True)
             yield LONG_STEP_NEXT
             if group == seen:
                 _write_downgrade(table, group, successor, reason, table.reporting(group.group_id), table.now())
@@ -86,7 +89,8 @@ def convert_to_classic(
     table: GroupTable, group: ConsumerGroup, after: ConsumerGroup, reason: str | None, committed: Committed, instant: Instant
 ) -> None:
     """Converts the remaining members (`after`) to a classic group, which rebalances if there is a `reason`. Raises `ApiError`."""
-    _write_downgrade(table, group, run_to_completion(_prepare_downgrade(group, after, table.topics, instant)), reason, committed, instant)
+    successor = run_to_completion(_prepare_downgrade(group, after, table.topics, instant, rebalances=reason is not None))
+    _write_downgrade(table, group, successor, reason, committed, instant)
 
 
 @attrs.frozen
@@ -98,7 +102,7 @@ class _Downgrade:
 
 
 def _prepare_downgrade(
-    group: ConsumerGroup, after: ConsumerGroup, topics: TopicResolver, instant: Instant
+    group: ConsumerGroup, after: ConsumerGroup, topics: TopicResolver, instant: Instant, *, rebalances: bool
 ) -> Generator[int, None, _Downgrade]:
     draft = ClassicGroup(group.group_id, GroupMetadata(protocol_type=CONSUMER_PROTOCOL_TYPE, generation=after.epoch))
     records = EncodedRecords()
@@ -115,7 +119,7 @@ def _prepare_downgrade(
     draft.protocol = draft.select_protocol()
     draft.state_timestamp_ms = instant.wall_ms
     metadata = draft.metadata({member.member_id: member.assignment for member in draft.members.values()})
-    records.add(group_record(group.group_id, metadata))
+    records.add(group_record(group.group_id, attrs.evolve(metadata, leader=None) if rebalances else metadata))
     classic_group = ClassicGroup(group.group_id, metadata)
     for member_id, member in classic_group.members.items():
         member.protocols = draft.members[member_id].protocols

@@ -9,7 +9,8 @@ replica. Otherwise a consumer gets what Apache Kafka serves from the same files:
 | have wrong checksums | It gets them, and decides itself what to do. |
 | cannot be parsed | It gets CORRUPT_MESSAGE, and can seek past the hole. |
 
-A follower gets CORRUPT_MESSAGE together with empty batches that cover the hole. Its log then has the same hole.
+A follower gets CORRUPT_MESSAGE together with empty batches that cover the hole. The field for aborted transactions lists the open
+ones too. The follower's log then has the same hole.
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ from raftkafka.protocol.fetch_codec import FetchPartitionResult
 from raftkafka.replication.partition import Partition
 from raftkafka.replication.replicas import Replicas
 from raftkafka.storage.damage.holes import Hole
+from raftkafka.storage.damage.markers import uncommitted_transactions
 from raftkafka.storage.partition_log import LogRead, PartitionLog
 
 RETURN_GRACE_MS = 5_000
@@ -76,7 +78,9 @@ def describe_hole(replicas: Replicas, partition: Partition, offset: int, result:
     hole = unaccepted_hole_at(partition, offset)
     if hole is None or partition.log.damage.needs_examination or not _is_marked_in_isr(replicas, partition):
         return False
-    read = partition.log.read_empty(hole, follower_read_offset(partition.log, offset), end_offset=hole.end_offset)
+    log = partition.log
+    read = log.read_empty(hole, follower_read_offset(log, offset), end_offset=hole.end_offset)
+    result.aborted_transactions = uncommitted_transactions(log.aborted_transactions(hole.start_offset, hole.end_offset), log.producers)
     result.error_code = int(ErrorCode.CORRUPT_MESSAGE)
     result.records = read.records
     result.records_size = read.size_bytes

@@ -108,15 +108,15 @@ def _handle_error(replicas: Replicas, partition: Partition, result: FetchPartiti
     if code is ErrorCode.FENCED_LEADER_EPOCH:
         return FetchAction.WAIT_FOR_METADATA
     if code is ErrorCode.CORRUPT_MESSAGE and result.records and partition.refetch is None:
-        return _copy_hole(replicas, partition, result.records[0])
+        return _copy_hole(replicas, partition, result)
     return FetchAction.RETRY
 
 
-def _copy_hole(replicas: Replicas, partition: Partition, records: Buffer) -> FetchAction:
+def _copy_hole(replicas: Replicas, partition: Partition, result: FetchPartitionResult) -> FetchAction:
     """Continues after a hole of the leader. Its next fetch must wait for its mark, or it could join the ISR as an intact replica."""
     if partition.log.damage.expected_end_offset:
         accept_end(partition.log, leader_epoch=None)
-    partition.log.append_hole(records)
+    partition.log.append_hole(result.records[0], set(result.aborted_transactions or ()))
     replicas.mark_dirty(partition)
     registration = replicas.image.partition(partition.key)
     is_marked = registration is not None and replicas.node_id in registration.damaged

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import weakref
 import zlib
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Callable, Collection, Generator, Sequence
 
 import attrs
 
@@ -36,7 +36,8 @@ from raftkafka.storage.bounds_file import UNKNOWN_OFFSET, BoundsRow, LogBounds
 from raftkafka.storage.checkpoints import GENERATION_FILE, LEADER_EPOCH_FILE, OFFSET_GAPS_FILE, PARTITION_METADATA_FILE
 from raftkafka.storage.cleaner import swap as cleaner_swap
 from raftkafka.storage.damage.holes import Hole
-from raftkafka.storage.damage.markers import covering_batches, end_deleted_transactions, markers_of
+from raftkafka.storage.damage.lost_commits import LostCommit, placed_commits
+from raftkafka.storage.damage.markers import covering_batches, end_deleted_transactions, known_markers, marker_of
 from raftkafka.storage.damage.state import LogDamage
 from raftkafka.storage.flushing import FlushPlan, FlushState
 from raftkafka.storage.index import MAX_RELATIVE_OFFSET, OFFSET_ENTRY_BYTES, AbortedTransaction
@@ -47,6 +48,7 @@ from raftkafka.storage.record_batch import (
     NO_EPOCH,
     NO_TIMESTAMP,
     BatchHeader,
+    ControlType,
     EndTransactionMarker,
     batches,
     patch_log_append_time,
@@ -368,25 +370,33 @@ class PartitionLog:
             size_bytes += len(portion.data)
         return AppendResult(first_offset, self.log_end_offset - 1, NO_TIME, False, size_bytes, self.log_start_offset)
 
-    def append_hole(self, records: Buffer) -> None:
+    def append_hole(self, records: Buffer, uncommitted: Collection[tuple[int, int]]) -> None:
         """Continues the log after a hole of the leader, which is then a hole here too. `records` come from the leader's `read_empty`.
 
-        They cover the leader's whole hole, of which this log may have the beginning.
+        They cover the leader's whole hole, of which this log may have the beginning. With the leader's `uncommitted_transactions`, this
+        log knows all that the leader knows of the hole, and can describe it to another follower.
         """
         self._check_online()
         self.roll()
         missing = self._segments.active
-        open_before = {producer_id for producer_id, _ in self.producers.open_transactions()}
-        self.damage.open_before = {**self.damage.open_before, self.log_end_offset: open_before}
+        open_before = self.producers.open_transactions()
         with _OfflineOnFailure(self):
             missing.create_file()  # If this is the first segment, the log would otherwise seem to start later.
             found = self._skip_known_part(records)
-            self._note_replicated(records, found)
+            for position, header in found:
+                self._note_replicated(records, [(position, header)])
+                if (header.producer_id, header.base_offset) in uncommitted:
+                    self.producers.begin_transaction(header.producer_id, header.base_offset)
             end_offset = found[-1][1].next_offset
-            missing.reindex([], [Hole(start_offset=self.log_end_offset, end_offset=end_offset)], end_offset=end_offset)
+            hole = Hole(start_offset=self.log_end_offset, end_offset=end_offset)
+            missing.reindex([], [hole], end_offset=end_offset)
             self.log_end_offset = end_offset
             self._roll_at(end_offset)
             self._segments.active.create_file()
+        still_open = set(self.producers.open_transactions())
+        ended = [LostCommit(producer_id, [hole]) for producer_id, offset in open_before if (producer_id, offset) not in still_open]
+        earlier = {offset: producer_id for offset, producer_id in self.damage.lost_commits.items() if offset < hole.start_offset}
+        self.damage.lost_commits = earlier | placed_commits(ended, self._known_markers(hole))
         self._update_holes()
 
     def _skip_known_part(self, records: Buffer) -> list[tuple[int, BatchHeader]]:
@@ -458,10 +468,14 @@ class PartitionLog:
     def read_empty(self, hole: Hole, start_offset: int, *, end_offset: int) -> LogRead:
         """Returns batches without records, with which a reader passes a hole."""
         end_offset = min(end_offset, hole.end_offset)
-        aborts = self.aborted_transactions(hole.start_offset, hole.end_offset)
-        markers = markers_of(hole, self.damage.open_before.get(hole.start_offset, set()), aborts, self.producers)
-        data = covering_batches(markers, self.epochs, self.producers, start_offset=start_offset, end_offset=end_offset)
+        kinds = {offset: (producer_id, ControlType.COMMIT) for offset, producer_id in self.damage.lost_commits.items()}
+        kinds |= self._known_markers(hole)
+        markers = {offset: marker_of(*kind, self.producers) for offset, kind in kinds.items() if start_offset <= offset < end_offset}
+        data = covering_batches(markers, self.epochs, start_offset=start_offset, end_offset=end_offset)
         return LogRead((data,), len(data), end_offset)
+
+    def _known_markers(self, hole: Hole) -> dict[int, tuple[int, ControlType]]:
+        return known_markers(self.aborted_transactions(hole.start_offset, hole.end_offset), self.producers)
 
     def read_unchecked(self, header: BatchHeader, position: int) -> LogRead:
         """Returns a batch of a hole as it is stored."""

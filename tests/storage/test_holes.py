@@ -16,7 +16,9 @@ from raftkafka.simulation.faults.file_damage import damage_file
 from raftkafka.simulation.read_committed import committed_records
 from raftkafka.storage.bounds_file import BOUNDS_FILE, UNFINISHED_BOUNDS_FILE
 from raftkafka.storage.checkpoints import CLEAN_SHUTDOWN_FILE, LOG_START_OFFSET_FILE
+from raftkafka.storage.damage.holes import Hole
 from raftkafka.storage.damage.lost_end import accept_end
+from raftkafka.storage.damage.markers import uncommitted_transactions
 from raftkafka.storage.index import decode_aborted
 from raftkafka.storage.record_batch import HEADER_SIZE, ControlType, Record, batches, build_batch
 from raftkafka.storage.recovery.consistency import Expectation
@@ -56,6 +58,12 @@ def write_transaction(world: LogWorld, value: bytes, outcome: ControlType | None
     world.append(value, producer_id=7, producer_epoch=0, base_sequence=sequence, is_transactional=True)
     world.append(b"unrelated")
     return -1 if outcome is None else world.end_transaction(outcome, producer_id=7).base_offset
+
+
+def copy_hole(follower: LogWorld, leader: LogWorld, hole: Hole) -> None:
+    log = leader.log
+    uncommitted = uncommitted_transactions(log.aborted_transactions(hole.start_offset, hole.end_offset), log.producers)
+    follower.log.append_hole(log.read_empty(hole, hole.start_offset, end_offset=hole.end_offset).records[0], uncommitted)
 
 
 def read_committed(world: LogWorld) -> list[bytes | None]:
@@ -402,7 +410,7 @@ def test_copy_serves_the_same_outcome_as_a_log_whose_marker_is_corrupt(how: str,
 
     follower = LogWorld(ONE_SEGMENT)
     follower.log.append_as_follower(world.log.read(0, max_bytes=1 << 20).records[0])
-    follower.log.append_hole(world.log.read_empty(world.log.damage.holes[0], 2, end_offset=3).records[0])
+    copy_hole(follower, world, world.log.damage.holes[0])
     follower.log.append_as_follower(world.log.read(3, max_bytes=1 << 20).records[0])
     for replica in (world, follower):
         for _ in range(2):
@@ -889,7 +897,7 @@ def test_follower_that_copies_the_rest_of_a_hole_gets_its_commit_markers() -> No
     stop(world, "stopped")
     world.disk.remove_externally(f"{DIRECTORY}/{2:020}.log")
     world.restart()
-    follower.log.append_hole(world.log.read_empty(world.log.damage.holes[0], 2, end_offset=4).records[0])
+    copy_hole(follower, world, world.log.damage.holes[0])
     follower.log.append_as_follower(world.log.read(4, max_bytes=1 << 20).records[0])
     for _ in range(2):
         assert follower.give_up_holes() == [(3, 4)]

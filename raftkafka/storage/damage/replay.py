@@ -12,7 +12,7 @@ from raftkafka.base.disk import Disk
 from raftkafka.storage import producer_snapshots
 from raftkafka.storage.damage.examination import SEGMENT_US
 from raftkafka.storage.damage.holes import Hole
-from raftkafka.storage.damage.markers import finding_open_transactions
+from raftkafka.storage.damage.lost_commits import finding_lost_commits
 from raftkafka.storage.index import AbortedTransaction
 from raftkafka.storage.leader_epochs import LeaderEpochCache
 from raftkafka.storage.partition_log import PartitionLog
@@ -68,7 +68,7 @@ class Replay:
         log.epochs.extend(self._epochs.entries)
         log.epochs.truncate_from_start(log.log_start_offset)
         yield from log.reloading_producers()
-        log.damage.open_before = yield from finding_open_transactions(log.segments)
+        log.damage.lost_commits = yield from finding_lost_commits(log.segments, log.producers)
         log.indexes_rebuilt()
 
     def _load_snapshot(self, offset: int) -> None:

@@ -29,9 +29,9 @@ class LogDamage:
         "holes",
         "is_restored",
         "is_unconfirmed",
+        "lost_commits",
         "needs_examination",
         "on_change",
-        "open_before",
     )
 
     def __init__(self, disk: Disk, directory: str, segments: SegmentList) -> None:
@@ -47,8 +47,8 @@ class LogDamage:
         """Whether the files are not those that this broker wrote, and the log has neither led nor matched a leader's log since."""
         self.is_restored = False
         """Whether an operator has put back segments that this broker had deleted, and no records have been deleted since."""
-        self.open_before: Mapping[int, set[int]] = {}
-        """The producers that have an open transaction before each hole, by the start offset of the hole."""
+        self.lost_commits: Mapping[int, int] = {}
+        """The producer ids of the commit markers that the holes have lost, by the offsets at which readers get them."""
         self.on_change: Callable[[str | None], None] = _ignore
         """Called after a change. The argument describes new damage."""
         self._disk = disk

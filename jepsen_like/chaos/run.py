@@ -200,7 +200,7 @@ def _run_workload(
             for thread in (nemesis, *([monitor] if options.cluster else [])):
                 thread.start()
             try:
-                _watch(options, nemesis, load, recording, line)
+                _watch(options, nemesis, monitor, load, recording, line)
             except KeyboardInterrupt:
                 report.notes.append(f"Interrupted after {recording.elapsed_s():.0f} s.")
             stop.set()
@@ -241,11 +241,12 @@ def _require_network_control(cluster: Nodes) -> None:
 def _watch(
     options: Options,
     nemesis: Nemesis,
+    monitor: AvailabilityMonitor,
     load: Load,
     recording: Recording,
     line: ProgressLine,
 ) -> None:
-    """Displays progress until the run's time is over. Raises `ChaosError` if the nemesis fails, or `ClientFailed`."""
+    """Displays progress until the run's time is over. Raises `ChaosError` if the nemesis or the monitor fails, or `ClientFailed`."""
     progress = recording.progress
     before, before_s = 0, 0.0
     noted, end_s = 0, options.time_s
@@ -266,6 +267,8 @@ def _watch(
         noted = len(nemesis.log)
         if nemesis.error is not None:
             raise ChaosError(f"the fault injection failed with {nemesis.error!r}") from nemesis.error
+        if monitor.error is not None:  # An outage after its last sample would go unnoticed.
+            raise ChaosError(f"the availability monitor failed with {monitor.error!r}") from monitor.error
         load.check()
         if options.min_after_plan_s is not None and nemesis.is_alive():
             end_s = max(end_s, now_s + options.min_after_plan_s)

@@ -3,16 +3,23 @@
 from __future__ import annotations
 
 import re
+import threading
 import time
+from contextlib import closing
 from html.parser import HTMLParser
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
+import pytest
+
+from jepsen_like.chaos.options import ChaosError, Options
 from jepsen_like.chaos.recording import Recording
-from jepsen_like.chaos.reporting.availability_monitor import Sample, fault_impacts
+from jepsen_like.chaos.reporting.availability_monitor import AvailabilityMonitor, Sample, fault_impacts
 from jepsen_like.chaos.reporting.grouping import fault_of, grouped
 from jepsen_like.chaos.reporting.report import report_page, report_text, write_report
 from jepsen_like.chaos.reporting.verdicts import Report
+from jepsen_like.chaos.run import _watch
 from jepsen_like.checker import check
 from jepsen_like.checker.availability import FaultSpan
 from jepsen_like.history import History, Op, OpType, read_history
@@ -146,6 +153,16 @@ def test_a_recording_is_a_history_with_its_times_in_order(tmp_path: Path) -> Non
     assert recording.progress.acknowledged == 1
     times = [op.time_ns for op in history.operations]
     assert times == sorted(times)
+
+
+def test_run_fails_if_the_availability_monitor_fails(tmp_path: Path) -> None:
+    recording = Recording(tmp_path / "history.jsonl", {})
+    cluster, stop = Mock(views=Mock(side_effect=OSError("too many open files"))), threading.Event()
+    monitor = AvailabilityMonitor(cluster=cluster, recording=recording, stop=stop)
+    monitor.run()
+    nemesis = Mock(log=[], error=None)
+    with closing(recording), pytest.raises(ChaosError, match=r"availability monitor failed.*too many open files"):
+        _watch(Options(time_s=recording.elapsed_s() + 1), nemesis, monitor, Mock(), recording, Mock())
 
 
 def test_clients_blocked_until_the_heal_count_as_unavailable() -> None:

@@ -78,7 +78,9 @@ def record_follower_progress(replicas: Replicas, fetched: FetchedPartition, now_
         except ApiError:
             return None
     progress.record_fetch(requested.fetch_offset, leader_end_offset=log.log_end_offset, now_ms=now_ms)
-    progress.log_start_offset = requested.log_start_offset
+    if progress.log_start_offset != requested.log_start_offset:
+        progress.log_start_offset = requested.log_start_offset
+        partition.note_peer_start(requested.log_start_offset)
     progress.broker_epoch = context.replica_epoch
     return leader
 

@@ -326,10 +326,7 @@ class Transitions:
         )
 
     def _resign(self, partition: Partition) -> None:
-        leader = partition.leader
-        if leader is not None:
-            for progress in leader.followers.values():
-                partition.note_peer_start(progress.log_start_offset)
+        if partition.leader is not None:
             partition.leader = None
             self._acknowledgements.leadership_lost(partition)
             self._deletions.leadership_lost(partition)

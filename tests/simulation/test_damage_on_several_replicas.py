@@ -206,6 +206,20 @@ def test_removed_replica_is_kept_if_another_one_starts_later(leader: int, replic
     assert VALUES[0] in cluster.strays(2)
 
 
+def test_leader_remembers_a_later_start_from_an_earlier_leader_epoch() -> None:
+    cluster = with_later_start_on_node_1(leader=2)
+    cluster.reassign(2, 1, 3)
+    cluster.wait(lambda: 3 in cluster.partition.isr)
+    cluster.machine(1).pause()
+    for replicas in [(2, 1), (1,)]:
+        cluster.reassign(*replicas)
+        cluster.world.run_for(50)
+    cluster.machine(1).resume()
+    cluster.world.run_for(3_000)
+    assert cluster.partition.replicas == (1,)
+    assert VALUES[0] in cluster.strays(2)
+
+
 @pytest.mark.parametrize("leader", [1, 2])
 def test_removed_replica_that_starts_later_is_deleted(leader: int) -> None:
     cluster = with_later_start_on_node_1(leader=leader)

@@ -51,6 +51,7 @@ from raftkafka.cluster.view import ClusterView
 from raftkafka.controller.balancing.replica_balance import drain, fair_share
 from raftkafka.controller.balancing.replica_plan import ReplicaPlan
 from raftkafka.protocol.messages.unregister_broker import UnregisterBrokerRequest
+from raftkafka.storage.removal import STRAY_SUFFIX
 
 _DRAIN_ROUNDS = 10
 _POLL_S = 0.05
@@ -131,10 +132,13 @@ async def scale_in(layout: ClusterLayout, *, node_id: int, bytes_per_second: int
         await _drain(layout, client, node, bytes_per_second=bytes_per_second)
         await _unregister(client, layout, node_id)
         print(shares_table(before, await describe_cluster(client, with_sizes=True)))
-    if not keep_data:
+    stray_logs = sorted(node.data_dir.glob(f"*{STRAY_SUFFIX}"))  # The drain itself may have made them.
+    if not keep_data and not stray_logs:
         delete_node(node)
     save_layout(layout.without_node(node_id))
-    if keep_data:
+    for path in stray_logs:
+        print(f"kept {path}: a stray log may have the last copy of its records")
+    if keep_data or stray_logs:
         print(f"node {node_id} was removed from cluster {layout.name}; its files are kept in {node.directory}")
     else:
         print(f"node {node_id} was removed from cluster {layout.name}, and its files were deleted. KEEP_DATA=1 keeps them.")

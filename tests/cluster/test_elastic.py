@@ -148,7 +148,10 @@ def test_interrupted_scale_out_resumes_and_a_dead_node_can_be_removed(own_cluste
     assert voters(cluster) == [1, 2, 3]
 
     cluster.kill(4)
+    stray = cluster.node(4).data_dir / "big-0.1-stray"
+    stray.mkdir()
     cluster.scale_in(4)
+    assert stray.exists(), "a stray log may be the last copy of its records"
     cluster.wait_healed()
     view = cluster.view()
     assert view is not None

@@ -57,8 +57,8 @@ def finding_lost_commits(segments: SegmentList, producers: ProducerStates) -> Ge
         if not header.is_control and outcomes.is_committed(header.producer_id, header.base_offset):
             awaiting_commit[header.producer_id] = len(holes)
         elif candidates := holes[awaiting_commit.pop(header.producer_id, len(holes)) :]:
-            batch = segments.at(header.base_offset).read_batch(position, header)
-            marker = read_end_transaction_marker(batch) if header.is_control else None
+            segment = segments.at(header.base_offset)
+            marker = read_end_transaction_marker(segment.read_batch(position, header)) if header.is_control else None
             if marker is None or marker.control_type is not ControlType.COMMIT:
                 lost.append(LostCommit(header.producer_id, candidates))
     lost += [LostCommit(producer_id, holes[first:]) for producer_id, first in awaiting_commit.items() if first < len(holes)]

@@ -109,3 +109,8 @@ def test_restarted_broker_of_the_replication_search_does_not_repeat_its_director
 def test_group_that_an_abort_removes_does_not_stay_in_memory() -> None:
     """In this seed a group has only the offsets of an open transaction. It is looked up, the transaction aborts, and a member joins."""
     SEARCHES["groups"].run(231577353, NO_RULES)
+
+
+def test_entries_after_an_installed_snapshot_still_count_as_durable() -> None:
+    """In this seed a restarted follower installs a snapshot before its first fsync, and keeps the entries after that snapshot."""
+    SEARCHES["raft"].run(21441056, NO_RULES)

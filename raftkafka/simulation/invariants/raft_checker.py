@@ -172,12 +172,12 @@ class RaftChecker:
         synced_end = view.durable_end_offset
         end_offset, epoch = memory.durable.get(disk, (0, 0))
         epochs = memory.written_epochs.setdefault(disk, {})
-        if synced_end < log.start_offset:  # a snapshot has replaced a log that is still on disk
+        still_there = end_offset <= log.end_offset and (end_offset <= log.start_offset or log.epoch_at(end_offset - 1) == epoch)
+        kept = end_offset if still_there else _kept_end(epochs, log, min(end_offset, log.end_offset))
+        if synced_end < log.start_offset and kept <= log.start_offset:  # a snapshot has replaced a log that is still on disk
             end_offset = _committed_end(epochs, memory.committed, max(synced_end, min(end_offset, log.start_offset)))
             memory.durable[disk] = (end_offset, epochs.get(end_offset - 1, epoch))
             return
-        still_there = end_offset <= log.end_offset and (end_offset <= log.start_offset or log.epoch_at(end_offset - 1) == epoch)
-        kept = end_offset if still_there else _kept_end(epochs, log, min(end_offset, log.end_offset))
         epochs.update((offset, log.epoch_at(offset)) for offset in range(max(kept, log.start_offset) - 1, log.end_offset))
         if not still_there or synced_end > end_offset:
             end_offset = max(synced_end, kept)

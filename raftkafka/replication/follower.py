@@ -166,7 +166,8 @@ def _continue_refetch(replicas: Replicas, partition: Partition, refetch: Refetch
         refetch.awaits_consent = True
         return FetchAction.WAIT_FOR_METADATA
     disposal: Disposal = Reason.DAMAGE
-    if has_consent and (refetch.lacked_by_leader or is_compacted(log)):
+    has_last_copy_of_corrupt_bytes = refetch.leader_lacks_hole and log.damage.may_hide_records
+    if has_last_copy_of_corrupt_bytes or (has_consent and (refetch.lacked_by_leader or is_compacted(log))):
         disposal = log.new_stray_log("the log is damaged, and may have records that the leader lacks", replicas.outputs.append)
     partition.refetch = None
     _truncate(replicas, partition, refetch_offset(log), reason="damaged", disposal=disposal)

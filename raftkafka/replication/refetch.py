@@ -30,6 +30,8 @@ class Refetch:
     last_epoch: int = -1
     lacked_by_leader: list[range] = attrs.field(factory=list)
     """The offsets that the leader has not shown, although the follower can read a record among them."""
+    leader_lacks_hole: bool = False
+    """Whether the leader has shown neither a record nor a marker for some offset of the follower's holes."""
     awaits_consent: bool = False
     """Whether the leader has shown all that it has, and the follower keeps its log until an operator accepts the loss of the rest."""
 
@@ -61,14 +63,17 @@ class Refetch:
             self._skip_to(log, header.base_offset, is_expected=is_compacted(log))
             if not has_records(header):
                 covers_hole = header.max_timestamp == NO_TIMESTAMP  # An empty batch of the cleaner keeps its timestamp.
-                self._skip_to(log, header.next_offset, is_expected=is_compacted(log) and not covers_hole)
+                self._skip_to(log, header.next_offset, is_expected=is_compacted(log) and not covers_hole, is_marker=header.is_control)
             self.next_offset = max(self.next_offset, header.next_offset)
 
-    def _skip_to(self, log: PartitionLog, offset: int, *, is_expected: bool) -> None:
+    def _skip_to(self, log: PartitionLog, offset: int, *, is_expected: bool, is_marker: bool = False) -> None:
         """Advances past offsets for which the leader has no records."""
         if offset > self.next_offset:
             if not is_expected and _can_read_records(log, start_offset=self.next_offset, end_offset=offset):
                 self.lacked_by_leader.append(range(self.next_offset, min(offset, log.log_end_offset)))
+            if not is_expected and not is_marker:
+                holes = log.damage.holes
+                self.leader_lacks_hole |= any(self.next_offset < hole.end_offset and hole.start_offset < offset for hole in holes)
             self.next_offset = offset
 
 

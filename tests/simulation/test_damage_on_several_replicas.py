@@ -133,6 +133,30 @@ def test_damaged_follower_keeps_what_a_leader_that_starts_later_lacks() -> None:
     assert all(value in cluster.strays(2) for value in (VALUES[0], *VALUES[2:4]))
 
 
+def test_repair_keeps_a_corrupt_batch_of_which_the_leader_has_only_the_hole() -> None:
+    cluster = DamagedCluster((1,), min_isr=1)
+    cluster.stop([1])
+    DAMAGES["record corrupt"](cluster.machine(1).disk)
+    cluster.start(1, run_ms=2_000)
+    cluster.reassign(1, 2)
+    cluster.wait(lambda: 2 in cluster.partition.isr)
+    cluster.move_leader(2)
+    cluster.elect_uncleanly()
+    assert_replicas_have(cluster, [VALUES[0], *VALUES[2:]])
+    assert b"re?ord-01" in cluster.strays(1)
+
+
+def test_repair_keeps_corrupt_batches_from_before_the_start_of_the_leader() -> None:
+    cluster = with_later_start_on_node_1(leader=1)
+    cluster.stop([2])
+    for batch in range(4):
+        overwrite(0, batch=batch, position=HEADER_SIZE + 8, data=b"?")(cluster.machine(2).disk)
+    cluster.start(2, run_ms=2_000)
+    cluster.read_and_report(2)
+    assert_replicas_have(cluster, [*VALUES[4:], b"new"])
+    assert b"re?ord-01" in cluster.strays(2)
+
+
 @pytest.mark.parametrize(
     ("damage", "served"),
     [("middle segment removed", VALUES[:4] + VALUES[8:]), ("record corrupt", [VALUES[0], b"re?ord-01", *VALUES[2:]])],

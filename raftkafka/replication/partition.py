@@ -172,13 +172,13 @@ class Partition:
         """The offset (exclusive) up to which this replica may acknowledge records. Normally it is the log end offset.
 
         With `flush.messages`, at most `flush.messages` - 1 unflushed records may be acknowledged. This matches Apache Kafka, where the
-        append that reaches the limit returns only after the flush.
+        append that reaches the limit returns only after the flush. The offset is never inside a batch, which commits as a whole.
         """
         log = self.log
         flush_messages = log.config.flush_messages
-        if flush_messages == LONG_MAX:
+        if flush_messages == LONG_MAX or log.log_end_offset - log.recovery_point < flush_messages:
             return log.log_end_offset
-        return min(log.log_end_offset, log.recovery_point + flush_messages - 1)
+        return log.recovery_point
 
     @property
     def can_ack_whole_log(self) -> bool:

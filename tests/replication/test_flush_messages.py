@@ -57,6 +57,15 @@ def test_single_replica_commits_after_its_flush() -> None:
     assert (response.produced.error_code, world[1].partition().high_watermark) == (0, 1)
 
 
+def test_high_watermark_does_not_stop_inside_a_batch() -> None:
+    world = durable_world(nodes=1, flush_messages=2)
+    world.produce(1, "a", "b", "c")
+    world.advance(SETTLE_MS)
+    assert world[1].partition().high_watermark == 0
+    world.flush(1)
+    assert world[1].partition().high_watermark == 3
+
+
 def test_appends_during_a_flush_share_the_next_flush() -> None:
     world = durable_world(nodes=1)
     first = world.produce(1, "a")

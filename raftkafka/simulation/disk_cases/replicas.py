@@ -42,6 +42,8 @@ class Replicas:
         """The end of the fsynced data by topic, for each node that is down after a power failure."""
         self._ever_stored: dict[str, set[BatchId]] = {topic: set() for topic in TOPICS}
         self._has_given_up_records = False
+        self._coordinator_used_partial_state = False
+        """Whether the transaction coordinator has written while it lacked records. Its new records then override those that come back."""
         self._originals: dict[str, dict[BatchId, Batch]] = {topic: {} for topic in TOPICS}
         """Each batch as it was first read, by topic. Its checksum does not show that its leader epoch is corrupt."""
         self._power_loss_offsets: dict[str, int] = {}
@@ -92,6 +94,8 @@ class Replicas:
             empty_offsets = {each.base_offset for each in before[TOPIC][node_id].batches if each.is_empty}
             if any(offset >= log.start_offset for offset in empty_offsets.difference(each.base_offset for each in log.batches)):
                 self._without_empty_batch.add(node_id)
+        has_new_state = bool(readable_ids(before[TRANSACTION_STATE]) - self._ever_stored[TRANSACTION_STATE])
+        self._coordinator_used_partial_state |= has_new_state and self.may_have_lost_records(TRANSACTION_STATE)
         self.after_damage = after
         for topic in TOPICS:
             self._ever_stored[topic] |= readable_ids(before[topic])
@@ -153,6 +157,8 @@ class Replicas:
         if missing_everywhere:
             return True
         if topic == TOPIC and self._has_given_up_records:
+            return True
+        if topic == TRANSACTION_STATE and self._coordinator_used_partial_state:
             return True
         # A replica whose log starts later is not damaged, so it may lead. Its coordinator then lacks the oldest records.
         if topic == TRANSACTION_STATE and any(log.start_offset for log in logs.values()):

@@ -48,7 +48,9 @@ def start(*node_ids: int) -> Start:
     return Start(node_ids=node_ids)
 
 
-@pytest.mark.parametrize("seed", [5, 7, 10, 18, 23, 127, 185, 312, 70692095, 70692134, 70692144, 277084895, 581050821, 603746283])
+@pytest.mark.parametrize(
+    "seed", [5, 7, 10, 18, 23, 127, 185, 312, 70692095, 70692134, 70692144, 277084895, 581050821, 603746283, 699487457]
+)
 def test_seed_passes(seed: int) -> None:
     run_case(draw_outages(seed))
 

@@ -41,14 +41,14 @@ from raftkafka.simulation.disk_cases.cases import (
     WriteUncommitted,
 )
 from raftkafka.simulation.disk_cases.consumer import Consumer, Reading
-from raftkafka.simulation.disk_cases.ledger import Ledger
+from raftkafka.simulation.disk_cases.ledger import Ledger, readable_ids
 from raftkafka.simulation.disk_cases.operations import Disks
 from raftkafka.simulation.disk_cases.producers import Producer, ProducerFailed, TransactionalProducer
 from raftkafka.simulation.disk_cases.recovery import INVARIANT as RECOVERY_WORKS
 from raftkafka.simulation.disk_cases.recovery import Operator
 from raftkafka.simulation.disk_cases.replicas import Replicas
 from raftkafka.simulation.disk_cases.runtime import Runtime, wait_until
-from raftkafka.simulation.disk_cases.stored_logs import StoredLog, has_future_log
+from raftkafka.simulation.disk_cases.stored_logs import BatchId, StoredLog, has_future_log
 from raftkafka.simulation.disk_cases.wire import Wire, partitions_in
 from raftkafka.simulation.world import Violation
 
@@ -89,6 +89,8 @@ class CaseRun:
         """The nodes whose files were changed under their current process, which need not have noticed that."""
         self._silently_damaged: set[int] = set()
         """The nodes with damage that a start does not find, or that were running."""
+        self._given_up: dict[str, set[BatchId]] = {topic: set() for topic in TOPICS}
+        """The batches that a leader lacked at a consent. A follower keeps those before its own hole, and later damage needs new consent."""
         self._assigned: Collection[int] = case.node_ids
         """The replicas before the damage. A node that was down when a reassignment removed it has only a stray log."""
 
@@ -291,16 +293,19 @@ class CaseRun:
         logs, after_damage = self._replicas.read(topic), self._replicas.after_damage[topic]
         leader = self._wire.find_leader(topic)
         starts_later = leader is not None and any(log.batches and log.start_offset < logs[leader].start_offset for log in logs.values())
-        if (intact := self._replicas.intact(topic)) and not starts_later:
+        lacked_by_leader = set() if leader is None else readable_ids(logs) - logs[leader].ids
+        leader_may_lack_records = starts_later or not lacked_by_leader.isdisjoint(self._given_up[topic])
+        if (intact := self._replicas.intact(topic)) and not leader_may_lack_records:
             text = f"{topic}-0 waits for an unclean election, although the replica on node {intact[0]} was intact"
             raise Violation(text, invariant=RECOVERY_WORKS)
         if topic == TOPIC and leader is not None:
             self.ledger.accept_loss(logs[leader], after_damage=after_damage[leader])
             # A follower that waits for the consent is not in sync. The high watermark may then stay below acknowledged records.
             is_below_min_isr = len(partitions_in(self._wire.metadata(leader))[topic].isr_nodes) < self.case.min_isr
-            self._check_served("before the consent", patience_ms=GLANCE_MS, may_end_early=starts_later and is_below_min_isr)
+            self._check_served("before the consent", patience_ms=GLANCE_MS, may_end_early=leader_may_lack_records and is_below_min_isr)
         leader = self._operator.elect_unclean(topic)
         self.consents.append(topic)
+        self._given_up[topic] |= lacked_by_leader
         if topic == TOPIC:  # The election must pick the best log, so a batch beyond the end of the elected one stays expected.
             end_offset = max((batch.end_offset for batch in logs[leader].batches), default=0)
             self.ledger.accept_loss(logs[leader], after_damage=after_damage[leader], end_offset=end_offset)

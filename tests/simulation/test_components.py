@@ -114,3 +114,8 @@ def test_group_that_an_abort_removes_does_not_stay_in_memory() -> None:
 def test_entries_after_an_installed_snapshot_still_count_as_durable() -> None:
     """In this seed a restarted follower installs a snapshot before its first fsync, and keeps the entries after that snapshot."""
     SEARCHES["raft"].run(21441056, NO_RULES)
+
+
+def test_follower_may_keep_diverging_records_at_offsets_that_the_leader_has_deleted() -> None:
+    """In this seed a follower joins the ISR after an unclean election, one response before it learns the leader's log start offset."""
+    SEARCHES["replication"].run(699487857, NO_RULES)

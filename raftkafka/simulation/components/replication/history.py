@@ -126,9 +126,9 @@ class History:
         # A log that is empty at an unclean election has no epoch to compare. As in Apache Kafka, it may start above the new leader's end.
         is_skipped = entry.offset < self._log_start_at_loss
         own = self.entry(node_id, entry.offset)
-        # Retention may also delete a follower's diverging records after that election, before its first fetch can truncate them.
+        # A follower also keeps its diverging records if it or the leader has deleted those offsets before its first fetch compares them.
         is_from_before_loss = own is not None and own.leader_epoch < self._first_epoch_after_loss
-        is_deleted = entry.offset < self.highest_log_start[node_id]
+        is_deleted = entry.offset < max(self.highest_log_start.values(), default=0)
         return own == entry or is_skipped or (is_from_before_loss and is_deleted)
 
     def is_committed(self, entry: Entry) -> bool:

@@ -596,6 +596,21 @@ def test_directory_of_an_earlier_topic_is_not_adopted() -> None:
     assert len(manager) == 0
 
 
+@pytest.mark.parametrize("has_corrupt_checkpoint", [False, True])
+def test_log_without_a_topic_id_is_adopted_unless_a_power_failure_explains_that(has_corrupt_checkpoint: bool) -> None:
+    world = filled()
+    stop(world, "stopped")
+    for name in world.disk.list_dir("data"):
+        if name != "events-0":
+            world.disk.remove_externally(f"data/{name}")
+    world.disk.remove_externally(f"{DIRECTORY}/partition.metadata")
+    if has_corrupt_checkpoint:
+        world.disk.replace_file("data/recovery-point-offset-checkpoint", b"0\n1\nevents 0 3\xe7")
+    manager = world._new_manager()
+    run_to_completion(manager.adopting(KEY, "events"))
+    assert [log.log_end_offset for log in manager] == ([len(VALUES)] if has_corrupt_checkpoint else [])
+
+
 @pytest.mark.parametrize("change", ["truncated", "segment removed"])
 def test_cleaner_offset_does_not_outlive_the_records_that_were_compacted(change: str) -> None:
     """The cleaner reads no keys below its offset, so it would remove a tombstone there and keep the value."""

@@ -38,7 +38,7 @@ from raftkafka.storage.bounds_file import (
     encode_bounds,
     read_bounds,
 )
-from raftkafka.storage.checkpoints import LOG_START_OFFSET_FILE
+from raftkafka.storage.checkpoints import LOG_START_OFFSET_FILE, RECOVERY_POINT_FILE
 from raftkafka.storage.directories.log_directory import LogDirectory
 from raftkafka.storage.directories.placement import LogPlacement
 from raftkafka.storage.partition_log import PartitionLog
@@ -126,12 +126,15 @@ class LogVerification:
                 recorded = recorded._replace(first_file_offset=self._previous[former].logs[key].bounds.first_file_offset)
             bounds = recorded
         has_lost_rows = self.is_live_copy or directory in self._unrecorded
+        may_have_lost_power = not (directory.clean or self.was_killed or self._current(directory) is not None)
+        # No power failure corrupts a checkpoint. Without it, any invalid data may have been durable, so it counts as damage.
+        knows_durable_data = RECOVERY_POINT_FILE not in directory.corrupt_checkpoints
         return Expectation(
             bounds=bounds,
             # If the checkpoints know no records, the log may have restarted at any offset since.
             knows_start=recorded is not None or bounds.start_offset < bounds.end_offset,
             knows_end=bounds is recorded,
-            may_be_torn=not (directory.clean or self.was_killed or self._current(directory) is not None),
+            may_be_torn=may_have_lost_power and knows_durable_data,
             needs_scan=has_lost_rows or any(row.state in _SCAN_STATES for row in self._previous_rows(key)),
         )
 

@@ -111,6 +111,11 @@ def test_group_that_an_abort_removes_does_not_stay_in_memory() -> None:
     SEARCHES["groups"].run(231577353, NO_RULES)
 
 
+@pytest.mark.parametrize("seed", [913157421, 852919647], ids=["just after a downgrade", "between two batches that remove a member"])
+def test_every_partition_gets_an_owner_after_a_coordinator_change(seed: int) -> None:
+    SEARCHES["groups"].run(seed, NO_RULES)
+
+
 def test_entries_after_an_installed_snapshot_still_count_as_durable() -> None:
     """In this seed a restarted follower installs a snapshot before its first fsync, and keeps the entries after that snapshot."""
     SEARCHES["raft"].run(21441056, NO_RULES)

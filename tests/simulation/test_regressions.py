@@ -576,7 +576,6 @@ def test_regression_with_fixed_plan(name: str) -> None:
         pytest.param("failing-disks+mixed", 973114083, id="a disk that fills up between the truncation of the Raft log and the append"),
         pytest.param("disks", 748131158, id="a corrupt leader epoch in the first batch after a recovery checkpoint"),
         pytest.param("consumer-groups", 454429000, id="an offset from the new leader that is requested from the isolated old leader"),
-        pytest.param("groups", 913157421, id="a change of the coordinator just after the downgrade of a group"),
         pytest.param("restarts", 748130902, id="an ISR change that is committed together with the deletion of its topic"),
         pytest.param("search", 581050807, id="an offset commit whose batch reaches flush.messages in its middle"),
         pytest.param("search", 1338, id="the response to an ISR proposal that arrives before a raised min.insync.replicas"),

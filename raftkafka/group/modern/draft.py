@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from typing import Generic, TypeVar
 
 from raftkafka.coordinator.records import CoordinatorRecord, EncodedRecords
+from raftkafka.group.modern.changes import EpochChange
 from raftkafka.group.modern.group import G
 
 C = TypeVar("C")
@@ -30,6 +31,11 @@ class Draft(Generic[G, C]):
         self.changes += changes
 
     def records(self) -> Iterable[CoordinatorRecord]:
-        """Returns the records to write."""
-        changes = [self.group.record(change) for change in self.changes]
+        """Returns the records to write, beginning with the new group epoch.
+
+        Many records need several batches, of which a new coordinator may have only the first ones. The epoch then makes it compute a
+        target assignment for the members that it finds.
+        """
+        epoch_first = sorted(self.changes, key=lambda change: not isinstance(change, EpochChange))
+        changes = [self.group.record(change) for change in epoch_first]
         return changes if self._first is None else self._first.followed_by(changes)

@@ -18,7 +18,7 @@ import enum
 from itertools import pairwise
 
 from raftkafka.base.disk import Buffer
-from raftkafka.base.errors import ErrorCode
+from raftkafka.base.errors import CorruptRecord, ErrorCode
 from raftkafka.base.observed import observed
 from raftkafka.base.rules import Rule
 from raftkafka.metadata.damage_marks import Mark
@@ -72,7 +72,8 @@ def apply_fetched(replicas: Replicas, partition: Partition, result: FetchPartiti
         if len(buffer) >= HEADER_SIZE:
             if read_header(buffer).base_offset < log.log_end_offset:
                 _make_room(replicas, partition, buffer)
-            log.append_as_follower(buffer)
+            if not log.append_as_follower(buffer).size_bytes:  # A leader sends only whole batches, so their length is corrupt.
+                raise CorruptRecord(f"the fetched records end within the batch at offset {log.log_end_offset}")
     _update_high_watermark(replicas, partition, result.high_watermark)
     start_moved = result.log_start_offset > log.deleted_end_offset and _follow_log_start(replicas, partition, result.log_start_offset)
     partition.leader_deleted_end_offset = result.log_start_offset

@@ -49,13 +49,14 @@ def start(*node_ids: int) -> Start:
 
 
 @pytest.mark.parametrize(
-    "seed", [5, 7, 10, 18, 23, 127, 185, 312, 70692095, 70692134, 70692144, 277084895, 581050821, 603746283, 699487457]
+    "seed",
+    [5, 7, 10, 18, 23, 127, 185, 312, 70692095, 70692134, 70692144, 277084895, 581050821, 603746283, 699487457, 699487639, 699487741],
 )
 def test_seed_passes(seed: int) -> None:
     run_case(draw_outages(seed))
 
 
-@pytest.mark.parametrize("seed", [1179, 2951])
+@pytest.mark.parametrize("seed", [1179, 2951, 852919490])
 def test_seed_with_a_sequel_passes(seed: int) -> None:
     assert draw_case(seed) != draw_outages(seed)
     run_seed(seed)
@@ -136,3 +137,10 @@ def test_node_from_a_snapshot_does_not_truncate_an_intact_replica() -> None:
     restore = Damage(node_id=1, operation=Operation.RESTORE, place=Place.NODE)
     starts = (start(1), Wait(duration_ms=6_000), start(2))
     assert not run(*writes, shut_down(2), kill(1), restore, *starts, replicas=(1, 2), min_isr=2).consents
+
+
+def test_follower_gets_past_a_batch_whose_length_has_grown_under_the_running_leader() -> None:
+    """The batch looks like a partial one. In a fetch session, the leader learns only from a repeated request that the follower is stuck."""
+    corruption = Damage(node_id=1, operation=Operation.FLIP_HEADER_BIT, place=Place.SEGMENT, which=0.999, where=0.9900405)
+    finished = run(Write(batch_count=2), shut_down(2), Action.WAIT_UNTIL_HEALTHY, Write(batch_count=2), corruption, start(2))
+    assert any("(its byte 10)" in line for line in finished.story) and not finished.consents

@@ -16,6 +16,8 @@ import random
 from collections.abc import Callable, Collection
 from typing import assert_never
 
+import attrs
+
 from raftkafka.simulation.disk_cases.admin import Admin
 from raftkafka.simulation.disk_cases.cases import (
     TOPIC,
@@ -91,6 +93,10 @@ class CaseRun:
         """The nodes with damage that a start does not find, or that were running."""
         self._given_up: dict[str, set[BatchId]] = {topic: set() for topic in TOPICS}
         """The batches that a leader lacked at a consent. A follower keeps those before its own hole, and later damage needs new consent."""
+        self._expired_below: dict[int, int] = {}
+        """The log start offset at which retention has left each replica."""
+        self._may_expire_again = False
+        """Whether a replica has lost its file `restored-segments`. It then looks like a follower that has missed the deletion."""
         self._assigned: Collection[int] = case.node_ids
         """The replicas before the damage. A node that was down when a reassignment removed it has only a stray log."""
 
@@ -227,6 +233,7 @@ class CaseRun:
         for retention_bytes in (2 * self.case.segment_bytes, -1):
             self._admin.configure("retention.bytes", retention_bytes, topic=TOPIC)
             self._runtime.sleep(RETENTION_WAIT_MS)
+        self._expired_below = {node_id: log.start_offset for node_id, log in self._replicas.read(TOPIC).items()}
 
     def _stop(self, step: Stop) -> None:
         self._replicas.note_stop(step.node_ids, step.shutdown)
@@ -261,7 +268,10 @@ class CaseRun:
         after = {topic: self._replicas.read(topic) for topic in TOPICS}
         self.ledger.damaged(before=before[TOPIC], after=after[TOPIC])
         self._replicas.note_change(before=before, after=after)
-        self._release_buried_batches()
+        for node_id, log in after[TOPIC].items():
+            has_expired_batches = any(batch.base_offset < self._expired_below.get(node_id, 0) for batch in log.batches)
+            self._may_expire_again |= has_expired_batches and before[TOPIC][node_id].is_restored and not log.is_restored
+        self._release_forgotten_batches()
 
     # The recovery
 
@@ -282,11 +292,14 @@ class CaseRun:
             is_unnoticed = self._silently_damaged.intersection(self._admin.replicas)
             self._replicas.keep_only({*self._admin.replicas, *(() if is_unnoticed else self._assigned)})
             self.ledger.damaged(before=before, after=self._replicas.after_damage[TOPIC])
-        self._release_buried_batches()
+        self._release_forgotten_batches()
 
-    def _release_buried_batches(self) -> None:
+    def _release_forgotten_batches(self) -> None:
+        """Stops checking the batches that no broker can tell from ordinary ones."""
         if (offset := self._replicas.buried_tail_offset) is not None:
             self.ledger.release(lambda batch_id: batch_id[0] >= offset)
+        if self._may_expire_again:
+            self.ledger.release(lambda batch_id: batch_id[0] < max(self._expired_below.values(), default=0))
 
     def _consent(self, topic: str) -> None:
         """Checks that the cluster needs the consent and that a leader serves what it can, and then runs an unclean election."""
@@ -394,7 +407,7 @@ class CaseRun:
         logs = self._replicas.read(TOPIC)
         for node_id in set(self._replicas.intact(TOPIC)).intersection(self._admin.replicas):
             start_offset, expected = logs[node_id].start_offset, self._replicas.after_damage[TOPIC][node_id].start_offset
-            if start_offset != expected and not self.case.has_power_failure:
+            if start_offset != expected and not (self.case.has_power_failure or self._may_expire_again):
                 text = f"the intact replica on node {node_id} started at offset {expected}, and now starts at {start_offset}"
                 raise Violation(text, invariant="an intact replica keeps its start")
 
@@ -429,7 +442,10 @@ class CaseRun:
         return everything, committed
 
     def _leader_log(self) -> StoredLog:
-        return self._replicas.read(TOPIC).get(self._wire.find_leader(TOPIC) or 0, StoredLog())
+        """Returns the leader's log, which starts where it must be complete. Restored segments need not reach its former start."""
+        leader = self._wire.find_leader(TOPIC) or 0
+        log = self._replicas.read(TOPIC).get(leader, StoredLog())
+        return attrs.evolve(log, start_offset=max(log.start_offset, self._expired_below.get(leader, 0)))
 
     def _is_reassigned(self) -> bool:
         return any(isinstance(step, Reassign) for step in self.case.steps)

@@ -70,6 +70,8 @@ class StoredLog:
     aborted: frozenset[Abort] = frozenset()
     on_disk: frozenset[BatchId] = frozenset()
     """Also has the batches that no broker serves: those in stray logs, and those that a later segment hides."""
+    is_restored: bool = False
+    """Whether the broker has recorded that an operator has put deleted segments back."""
 
     @property
     def ids(self) -> set[BatchId]:
@@ -143,6 +145,7 @@ def read_log(files: Files, topic: str, topic_id: bytes) -> StoredLog:
         start_offset=min(own, default=0),
         batches=tuple(sorted(batches, key=lambda batch: batch.base_offset)),
         on_disk=on_disk,
+        is_restored="restored-segments" in contents,
         aborted=frozenset(each for name, data in contents.items() if name.endswith(".txnindex") for each in _aborted_transactions(data)),
     )
 

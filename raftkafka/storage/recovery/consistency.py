@@ -55,6 +55,11 @@ def require_bounds(log: PartitionLog, expected: Expectation) -> None:
         raise CorruptRecord(f"the log starts at offset {log.log_start_offset} instead of {bounds.start_offset}")
     if log.log_end_offset < bounds.end_offset:
         raise CorruptRecord(f"the log ends at offset {log.log_end_offset} instead of {bounds.end_offset}")
+    if expected.knows_end and log.has_gaps and log.log_start_offset < bounds.end_offset < log.log_end_offset:
+        # A kill can leave an append unrecorded. But a base offset that is too high also makes a compacted log longer.
+        last = log.segments.at(bounds.end_offset - 1).header_of(bounds.end_offset - 1)
+        if last is None or last.next_offset != bounds.end_offset:
+            raise CorruptRecord(f"no batch ends at offset {bounds.end_offset}, where the log had ended")
     size_bytes = log.segments.bytes_between(start_offset=bounds.start_offset, end_offset=bounds.sealed_end_offset)
     if size_bytes < bounds.sealed_bytes:
         raise CorruptRecord(

@@ -49,16 +49,32 @@ def start(*node_ids: int) -> Start:
 
 
 @pytest.mark.parametrize(
-    "seed",
-    [5, 7, 10, 18, 23, 127, 185, 312, 70692095, 70692134, 70692144, 277084895, 581050821, 603746283, 699487457, 699487639, 699487741],
+    "seed", [5, 7, 10, 18, 23, 127, 185, 312, 70692095, 70692134, 70692144, 277084895, 581050821, 603746283, 699487457]
 )
 def test_seed_passes(seed: int) -> None:
     run_case(draw_outages(seed))
 
 
-@pytest.mark.parametrize("seed", [1179, 2951, 852919490])
+@pytest.mark.parametrize("seed", [1179, 2951])
 def test_seed_with_a_sequel_passes(seed: int) -> None:
     assert draw_case(seed) != draw_outages(seed)
+    run_seed(seed)
+
+
+@pytest.mark.parametrize(
+    "seed",
+    [
+        pytest.param(699487639, id="every file of the only complete replica is corrupt"),
+        pytest.param(699487741, id="restored segments that do not reach the former start"),
+        pytest.param(852919490, id="a backup replaces a directory with restored segments"),
+        pytest.param(3470294, id="a corrupt leader epoch above the recovery point"),
+        pytest.param(3470299, id="a kill, and a high base offset at the end of a compacted log"),
+        pytest.param(3470413, id="a running broker keeps a shortened and removed segment open"),
+        pytest.param(3470559, id="a transaction that is open again after a gap"),
+        pytest.param(3470775, id="the list of accepted holes is lost"),
+    ],
+)
+def test_seed_that_once_failed(seed: int) -> None:
     run_seed(seed)
 
 

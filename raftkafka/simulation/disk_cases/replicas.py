@@ -34,8 +34,8 @@ class Replicas:
         self._stop_count = 0
         self._stale: set[int] = set()
         self._damaged: set[int] = set()
-        self._without_empty_batch: set[int] = set()
-        """The nodes that have lost a batch that compaction had emptied. A broker cannot know that such a hole had no records."""
+        self._with_apparent_hole: set[int] = set()
+        """The nodes that may report a hole although their files have every batch from their start on."""
         self._ineligible: set[int] = set()
         """The nodes whose process has exited with min.insync.replicas=1. Each may have left the ISR to a node without power."""
         self._recovery_points: dict[int, dict[str, int]] = {}
@@ -91,9 +91,8 @@ class Replicas:
             if ids & self.uncommitted and max(ids) not in self.uncommitted:
                 self.buried_tail_offset = min(self.uncommitted)[0]
         for node_id, log in after[TOPIC].items():
-            empty_offsets = {each.base_offset for each in before[TOPIC][node_id].batches if each.is_empty}
-            if any(offset >= log.start_offset for offset in empty_offsets.difference(each.base_offset for each in log.batches)):
-                self._without_empty_batch.add(node_id)
+            if self._leaves_apparent_hole(node_id, before=before[TOPIC][node_id], after=log):
+                self._with_apparent_hole.add(node_id)
         has_new_state = bool(readable_ids(before[TRANSACTION_STATE]) - self._ever_stored[TRANSACTION_STATE])
         self._coordinator_used_partial_state |= has_new_state and self.may_have_lost_records(TRANSACTION_STATE)
         self.after_damage = after
@@ -124,7 +123,7 @@ class Replicas:
 
         def is_intact(node_id: int, log: StoredLog) -> bool:
             lacking = [base_offset for base_offset, _ in stored - log.ids if base_offset >= log.start_offset]
-            if topic == TOPIC and node_id in self._without_empty_batch:
+            if topic == TOPIC and node_id in self._with_apparent_hole:
                 return False
             return max(stored, default=None) in log.ids and (node_id not in self._damaged or not lacking)
 
@@ -146,7 +145,7 @@ class Replicas:
         """Forgets the batches that the cluster has given up, because new ones reuse their offsets. The remaining ones are committed."""
         self._has_given_up_records = self.may_have_lost_records(TOPIC)
         self.uncommitted.clear()
-        self._without_empty_batch.clear()
+        self._with_apparent_hole.clear()
         self._ever_stored[TOPIC] = readable_ids(self.read(TOPIC))
 
     def may_have_lost_records(self, topic: str) -> bool:
@@ -166,16 +165,27 @@ class Replicas:
         loss_offset = self.power_loss_offset(topic)
         return loss_offset is not None and any(base_offset >= loss_offset for base_offset, _ in stored)
 
+    def _leaves_apparent_hole(self, node_id: int, *, before: StoredLog, after: StoredLog) -> bool:
+        """Returns whether a broker may report a hole after a change, even if no record is missing from its files in the end.
+
+        It cannot know that a lost batch was empty, or that a loss was once accepted. And a running broker keeps a removed file open.
+        """
+        remaining_offsets = {each.base_offset for each in after.batches}
+        lost = [each for each in before.batches if each.base_offset >= after.start_offset and each.base_offset not in remaining_offsets]
+        has_lost_consent = bool(before.accepted_loss) and after.accepted_loss != before.accepted_loss
+        return has_lost_consent or any(each.is_empty or self._runtime.is_running(node_id) for each in lost)
+
     def _read(self, node_id: int, topic: str) -> StoredLog:
-        log = read_log(self._runtime.files(node_id), topic, self._topic_ids[topic])
-        originals = self._originals[topic]
-        corrupt = {each.id for each in log.batches if originals.setdefault(each.id, each).leader_epoch != each.leader_epoch}
-        log = log.without(corrupt | self.uncommitted)
+        log = self._read_intact_batches(node_id, topic).without(self.uncommitted)
         return log.before(self._truncation_offset(node_id, topic)) if node_id in self._recovery_points else log
 
-    def _truncation_offset(self, node_id: int, topic: str) -> int:
+    def _read_intact_batches(self, node_id: int, topic: str) -> StoredLog:
         log = read_log(self._runtime.files(node_id), topic, self._topic_ids[topic])
-        return log.first_gap(self._recovery_points[node_id][topic])
+        originals = self._originals[topic]
+        return log.without({each.id for each in log.batches if originals.setdefault(each.id, each).leader_epoch != each.leader_epoch})
+
+    def _truncation_offset(self, node_id: int, topic: str) -> int:
+        return self._read_intact_batches(node_id, topic).first_gap(self._recovery_points[node_id][topic])
 
     def _may_lead_without_comparison(self, node_id: int) -> bool:
         """Returns whether a replica without power was in sync, and no intact replica has stayed in sync for as long."""

@@ -72,6 +72,8 @@ class StoredLog:
     """Also has the batches that no broker serves: those in stray logs, and those that a later segment hides."""
     is_restored: bool = False
     """Whether the broker has recorded that an operator has put deleted segments back."""
+    accepted_loss: bytes = b""
+    """The content of the file that lists the holes whose loss an operator has accepted."""
 
     @property
     def ids(self) -> set[BatchId]:
@@ -146,6 +148,7 @@ def read_log(files: Files, topic: str, topic_id: bytes) -> StoredLog:
         batches=tuple(sorted(batches, key=lambda batch: batch.base_offset)),
         on_disk=on_disk,
         is_restored="restored-segments" in contents,
+        accepted_loss=contents.get("accepted-loss", b""),
         aborted=frozenset(each for name, data in contents.items() if name.endswith(".txnindex") for each in _aborted_transactions(data)),
     )
 

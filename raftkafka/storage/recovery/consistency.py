@@ -14,6 +14,7 @@ import attrs
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.storage.bounds_file import LogBounds
 from raftkafka.storage.partition_log import PartitionLog
+from raftkafka.storage.segment import LogSegment
 from raftkafka.storage.record_batch import NO_EPOCH
 
 LOOKUP_US = 30
@@ -75,10 +76,17 @@ def requiring_consistency(log: PartitionLog, expected: Expectation, *, with_epoc
         raise CorruptRecord("no checksum of the transaction indexes is recorded in this log directory")
     if recorded.index_checksum not in (0, log.segments.index_checksum(recorded.start_offset)):
         raise CorruptRecord("the transaction indexes have another checksum than they had")
+    if recorded.index_checksum == 0 and any(map(_has_foreign_abort, log.segments)):
+        raise CorruptRecord("a transaction index lists a marker before its segment")
     if not (yield from _segments_fit(log)):
         raise CorruptRecord("a segment does not end where the next one begins")
     if with_epochs and not (yield from _epochs_match(log)):
         raise CorruptRecord("the leader epochs do not match the batches")
+
+
+def _has_foreign_abort(segment: LogSegment) -> bool:
+    """Returns whether a transaction index has an impossible entry. One that consists of zeros would abort the records of producer 0."""
+    return any(entry.last_offset < max(segment.base_offset, 1) for entry in segment.transaction_index.entries)
 
 
 def _segments_fit(log: PartitionLog) -> Generator[int, None, bool]:

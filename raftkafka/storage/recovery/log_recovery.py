@@ -23,7 +23,7 @@ from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.config.topic import LogConfig
 from raftkafka.storage import producer_snapshots
 from raftkafka.storage.bounds_file import UNKNOWN_OFFSET
-from raftkafka.storage.checkpoints import LEADER_EPOCH_FILE, PARTITION_METADATA_FILE, decode_leader_epochs
+from raftkafka.storage.checkpoints import LEADER_EPOCH_FILE, PARTITION_METADATA_FILE, decode_leader_epochs, encode_leader_epochs
 from raftkafka.storage.cleaner.swap import CLEANED_SUFFIX, REPLACED_SUFFIX, SWAP_SUFFIX, finish_swaps
 from raftkafka.storage.damage.opening import DamagedSegments
 from raftkafka.storage.damage.replay import Replay
@@ -269,6 +269,9 @@ class _Opening:
         if self.expected.may_be_torn:
             producer_snapshots.delete_after(self.disk, self.directory, log.recovery_point)
         yield from Replay(self.disk, log, self._known_aborts(log), stored_end_offset=stored_end_offset).replaying()
+        epochs = log.epochs.entries
+        if epochs != (self._epochs or [])[: len(epochs)]:  # The next start trusts this file up to the recovery point.
+            self.disk.replace_file(f"{self.directory}/{LEADER_EPOCH_FILE}", encode_leader_epochs(epochs))
         if log.segments.active.next_offset < log.log_start_offset:
             log.truncate_fully_and_start_at(log.log_start_offset, Reason.RETENTION)
         return log

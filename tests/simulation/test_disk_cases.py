@@ -72,6 +72,12 @@ def test_seed_with_a_sequel_passes(seed: int) -> None:
         pytest.param(3470413, id="a running broker keeps a shortened and removed segment open"),
         pytest.param(3470559, id="a transaction that is open again after a gap"),
         pytest.param(3470775, id="the list of accepted holes is lost"),
+        pytest.param(951667757, id="a flipped bit that gives another topic id"),
+        pytest.param(951667850, id="a running cleaner writes a removed segment again"),
+        pytest.param(951668229, id="a power failure, and a zeroed entry of a transaction index"),
+        pytest.param(951668479, id="a consent sets restored segments with a hole aside"),
+        pytest.param(951668507, id="a kill after a scan has corrected the leader epochs"),
+        pytest.param(951668688, id="a power failure before the first checkpoint, and no topic id"),
     ],
 )
 def test_seed_that_once_failed(seed: int) -> None:

@@ -177,7 +177,10 @@ class Replicas:
 
     def _read(self, node_id: int, topic: str) -> StoredLog:
         log = self._read_intact_batches(node_id, topic).without(self.uncommitted)
-        return log.before(self._truncation_offset(node_id, topic)) if node_id in self._recovery_points else log
+        if node_id not in self._recovery_points:
+            return log
+        may_belong_to_earlier_topic = not log.has_topic_id and self._recovery_points[node_id][topic] == 0
+        return log.before(0 if may_belong_to_earlier_topic else self._truncation_offset(node_id, topic))
 
     def _read_intact_batches(self, node_id: int, topic: str) -> StoredLog:
         log = read_log(self._runtime.files(node_id), topic, self._topic_ids[topic])

@@ -404,10 +404,16 @@ class CaseRun:
             self._say(f"make node {node_id} the leader")
             self._admin.move_leader(node_id, invariant=MARK_IS_GONE)
             self._check_reads(f"when node {node_id} leads after a restart")
+        if not (self.case.has_power_failure or self._may_expire_again):
+            self._check_start_offsets()
+
+    def _check_start_offsets(self) -> None:
         logs = self._replicas.read(TOPIC)
         for node_id in set(self._replicas.intact(TOPIC)).intersection(self._admin.replicas):
             start_offset, expected = logs[node_id].start_offset, self._replicas.after_damage[TOPIC][node_id].start_offset
-            if start_offset != expected and not (self.case.has_power_failure or self._may_expire_again):
+            # A running cleaner writes a removed segment again. After a consent, a replica that was damaged starts where the leader does.
+            is_explained = node_id in self._silently_damaged if start_offset < expected else TOPIC in self.consents
+            if start_offset != expected and not is_explained:
                 text = f"the intact replica on node {node_id} started at offset {expected}, and now starts at {start_offset}"
                 raise Violation(text, invariant="an intact replica keeps its start")
 

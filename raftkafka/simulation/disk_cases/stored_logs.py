@@ -30,7 +30,7 @@ _CONTROL_FLAG = 0x20
 _CONTROL_TYPE_POSITION = HEADER.size + 8
 """The position of the lower byte of a marker's type. Five fields of one byte and the key's version precede the type."""
 _ABORTED_TRANSACTION = struct.Struct(">hqqqq")
-_PARTITION_METADATA = re.compile(rb"version: 0\ntopic_id: ([\w-]{22})\n?")
+_PARTITION_METADATA = re.compile(rb"version: 0\ntopic_id: ([\w+/-]{22})\n?")
 
 BatchId = tuple[int, int]
 """The base offset and the checksum of a batch. The checksum identifies its records, but does not cover the offset."""
@@ -70,6 +70,8 @@ class StoredLog:
     aborted: frozenset[Abort] = frozenset()
     on_disk: frozenset[BatchId] = frozenset()
     """Also has the batches that no broker serves: those in stray logs, and those that a later segment hides."""
+    has_topic_id: bool = True
+    """Whether the file `partition.metadata` is readable."""
     is_restored: bool = False
     """Whether the broker has recorded that an operator has put deleted segments back."""
     accepted_loss: bytes = b""
@@ -147,6 +149,7 @@ def read_log(files: Files, topic: str, topic_id: bytes) -> StoredLog:
         start_offset=min(own, default=0),
         batches=tuple(sorted(batches, key=lambda batch: batch.base_offset)),
         on_disk=on_disk,
+        has_topic_id=named is not None,
         is_restored="restored-segments" in contents,
         accepted_loss=contents.get("accepted-loss", b""),
         aborted=frozenset(each for name, data in contents.items() if name.endswith(".txnindex") for each in _aborted_transactions(data)),

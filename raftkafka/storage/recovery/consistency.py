@@ -14,8 +14,8 @@ import attrs
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.storage.bounds_file import LogBounds
 from raftkafka.storage.partition_log import PartitionLog
-from raftkafka.storage.segment import LogSegment
 from raftkafka.storage.record_batch import NO_EPOCH
+from raftkafka.storage.segment import LogSegment
 
 LOOKUP_US = 30
 """The estimated time to find one batch."""

@@ -21,10 +21,10 @@ def best_logs(reports: Reports) -> list[NodeId]:
     """Returns the replicas whose logs have the newest leader epoch and, within it, the highest end offset.
 
     Those that can read the most offsets come first. A log that diverges below the high watermark of another one is never the best. Nor is
-    one that ends before another one starts. The other log may be empty after retention, and then has no epoch.
+    one that ends before the start of a log without an epoch, which retention has emptied.
     """
     candidates = {node_id: report for node_id, report in reports.items() if not _lacks_committed_records(reports, node_id)}
-    start_offset = max((report.start_offset for report in candidates.values()), default=0)
+    start_offset = max((report.start_offset for report in candidates.values() if report.last_epoch < 0), default=0)
     ends = {node_id: (report.last_epoch, report.end_offset) for node_id, report in candidates.items() if report.end_offset >= start_offset}
     best = [node_id for node_id, end in ends.items() if end == max(ends.values())]
     return sorted(best, key=lambda node_id: reports[node_id].start_offset + reports[node_id].unreadable_count)
@@ -41,10 +41,13 @@ def lost_offsets(reports: Reports, winner: NodeId) -> range:
 def diverging_offsets(reports: Reports, node_id: NodeId, winner: NodeId) -> range:
     """Returns the offsets of one log that may be committed, although the winner has records of a newer leader epoch instead.
 
-    They were never committed if the winner has committed a record of a newer epoch, or if the last leader had one.
+    They were never committed if the winner has committed a record of a newer epoch, or if the last leader had one. If the winner is empty
+    and starts after the end of the last leader's log, it may be left from before an unclean election.
     """
     report, best = reports[node_id], reports[winner]
     *_, last_leader = reports.values()
+    if report is last_leader and best.last_epoch < 0 and max(report.end_offset, report.expected_end_offset) < best.start_offset:
+        return range(report.start_offset, report.end_offset)
     start_offsets = dict(best.recent_epochs)
     committed_epoch = min(start_offsets, default=best.last_epoch)  # A broker of an earlier release reports no epochs.
     if not max(committed_epoch, last_leader.final_epoch) <= report.final_epoch < best.last_epoch:

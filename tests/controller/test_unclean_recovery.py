@@ -123,6 +123,21 @@ def log_of(*epochs: tuple[int, int], end_offset: int) -> dict[str, Any]:
     return {"recent_epochs": epochs, "last_epoch": epochs[-1][0], "end_offset": end_offset}
 
 
+@pytest.mark.parametrize(
+    ("abandoned", "leader"),
+    [({"start_offset": 15, **log_of((0, 19), end_offset=20)}, 1), ({"start_offset": 20, "end_offset": 20, "last_epoch": -1}, NO_NODE)],
+    ids=["with records", "empty"],
+)
+def test_log_from_before_an_unclean_election_does_not_win_by_its_later_start(abandoned: dict[str, Any], leader: int) -> None:
+    world = after_unclean_restarts((1, 2))
+    elected = log_of((1, 9), end_offset=10)
+    report(world, 1, is_incomplete=True, **elected)
+    report(world, 1, **elected)
+    world.heartbeat(2)
+    report(world, 2, **abandoned)
+    assert world.partition("t").leader == leader
+
+
 def compare(world: World, *logs: dict[str, Any]) -> None:
     """Lets the brokers report these logs, after the first report has raised the partition's leader epoch above theirs."""
     report(world, 1, last_epoch=3)

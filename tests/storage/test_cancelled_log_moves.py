@@ -11,6 +11,7 @@ import pytest
 from raftkafka.base.disk import Persist
 from raftkafka.base.errors import ApiError
 from raftkafka.base.scheduler import run_to_completion
+from raftkafka.storage.checkpoints import checkpoint_line, encode_checkpoint_lines
 from raftkafka.storage.log_manager import LogManager
 from tests.storage.log_world import replicated
 from tests.storage.test_holes import VALUES, filled, stop
@@ -119,6 +120,26 @@ def test_backup_on_the_other_disk_does_not_replace_the_log(is_moved: bool) -> No
     finish_move(world)
     where, directory = world.where, world.log.directory
     backup = {path: world.disk.read_file(path) for path in world.disk.files_in(directory)}
+    world.append()
+    world.disk.kill()
+    other = target if where == source else source
+    world.disk.make_dir(other + directory.removeprefix(where))
+    for path, data in backup.items():
+        world.disk.replace_file(other + path.removeprefix(where), data)
+    world.start()
+    assert (world.where, world.found()) == (where, world.values)
+
+
+@pytest.mark.parametrize("is_moved", [False, True])
+def test_disk_that_returns_with_its_own_bounds_does_not_replace_the_log(is_moved: bool) -> None:
+    world, source, target = moving()
+    if not is_moved:
+        world.manager.move(PLACE, source)
+    finish_move(world)
+    where, directory = world.where, world.log.directory
+    paths = (*world.disk.files_in(directory), f"{where}/log-bounds")
+    backup = {path: world.disk.read_file(path) for path in paths}
+    backup[f"{where}/recovery-point-offset-checkpoint"] = encode_checkpoint_lines([checkpoint_line(PLACE, 0)])
     world.append()
     world.disk.kill()
     other = target if where == source else source

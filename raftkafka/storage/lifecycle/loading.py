@@ -124,16 +124,16 @@ def _has_records(disk: Disk, path: str) -> bool:
 
 
 def finding_replaced(
-    logs: Iterable[FoundLog], was_open: Callable[[LogDirectory, PartitionKey], bool]
+    logs: Iterable[FoundLog], recorded_end: Callable[[LogDirectory, PartitionKey], tuple[int, int]]
 ) -> Generator[int, None, list[FoundLog]]:
     """Returns the logs that are superseded by a later generation in another directory.
 
-    A backup has the same generation as its original. The log that the previous process had open then stays. If both are in one log
+    A backup has the same generation as its original. The log with the later recorded end then stays. If both are in one log
     directory, only the checkpoint files tell which name that log had.
     """
 
-    def rank(key: PartitionKey, log: FoundLog) -> tuple[Generation, bool, bool]:
-        return log.generation, was_open(log.directory, key), log.place in log.directory.recovery_points
+    def rank(key: PartitionKey, log: FoundLog) -> tuple[Generation, tuple[int, int], bool]:
+        return log.generation, recorded_end(log.directory, key), log.place in log.directory.recovery_points
 
     kept: dict[PartitionKey, FoundLog] = {}
     older: list[FoundLog] = []

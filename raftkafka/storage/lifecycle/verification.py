@@ -92,6 +92,13 @@ class LogVerification:
         """Returns whether the previous process had the log of a partition in this directory."""
         return directory in self._previous and key in self._previous[directory].logs
 
+    def recorded_end(self, directory: LogDirectory, key: PartitionKey) -> tuple[int, int]:
+        """Returns the leader epoch and the offset at which a log ended when it was last open in this directory, or -1 for both."""
+        if not self.was_open(directory, key):
+            return -1, -1
+        bounds = self._previous[directory].logs[key].bounds
+        return bounds.last_epoch, bounds.end_offset
+
     def correct_log_start_offset(self, directory: LogDirectory, key: PartitionKey, place: TopicPartition) -> None:
         """Corrects a checkpointed log start offset by the recorded one. A corrupt checkpoint would delete records, or bring them back.
 

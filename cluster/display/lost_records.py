@@ -84,7 +84,13 @@ def _loss_of_damage(partition: PartitionView, view: ClusterView, logs: Logs) -> 
     is_any_intact = any(node_id not in by_node or not by_node[node_id].holes for node_id in _live_replicas(partition, view))
     if is_any_intact or partition.leader_id not in by_node:
         return ""
-    return f"{_ranges(by_node[partition.leader_id].holes)}, which consumers then skip."
+    leader = by_node[partition.leader_id]
+    loss = f"{_ranges(leader.holes)}, which consumers then skip."
+    older = {f"node {node_id}": log.start_offset for node_id, log in by_node.items() if log.start_offset < leader.start_offset}
+    if older:
+        lacked = UnreadableOffsets(start_offset=min(older.values()), end_offset=leader.start_offset)
+        loss += f" The leader also lacks {_ranges([lacked])}, whose records move to a stray log on {listed(list(older))}."
+    return loss
 
 
 def awaits_consent(partition: PartitionView, view: ClusterView, logs: Logs) -> bool:

@@ -17,6 +17,7 @@ import pytest
 from raftkafka.base.program import program
 from raftkafka.base.texts import phrase
 from raftkafka.cluster.display import log_causes
+from raftkafka.cluster.display.lost_records import unclean_election_report
 from raftkafka.cluster.display.status import describe, status_of
 from raftkafka.cluster.display.topics_screen import MAX_LINES, partitions_report, waiting_report
 from raftkafka.cluster.layout import ClusterLayout, new_layout, save_layout
@@ -24,6 +25,7 @@ from raftkafka.cluster.state.nodes import NodeHealth
 from raftkafka.cluster.state.reports import FolderFindings
 from raftkafka.cluster.view import PartitionView
 from raftkafka.cluster.waiting import TIMEOUT_S
+from raftkafka.protocol.messages.describe_failures import NotableLog, UnreadableOffsets
 from tests.cluster.scenes import HEALTHY
 
 
@@ -101,6 +103,16 @@ def test_offline_partition_report_names_the_eligible_node_and_unclean_election(l
     assert "Run:\n  make start NODE=3 NAME=other\n" in output
     assert "--bootstrap-server 127.0.0.1:20092,127.0.0.1:20093 --election-type unclean" in output
     assert "It would lose:\n- orders-0: any record that node 1 lacks.\n" in output
+
+
+def test_loss_of_a_damaged_leader_includes_the_older_records_of_a_damaged_follower(layout: ClusterLayout) -> None:
+    damaged = attrs.evolve(partition("orders", 0, (1, 2)), replicas=(1, 2))
+    view = attrs.evolve(HEALTHY, partitions=(damaged,)).snapshot().view
+    leader = NotableLog(start_offset=15, end_offset=40, holes=[UnreadableOffsets(start_offset=25, end_offset=30)])
+    follower = NotableLog(start_offset=0, end_offset=40, holes=[UnreadableOffsets(start_offset=10, end_offset=15)])
+    output = unclean_election_report(layout, view, {damaged.key: {1: leader, 2: follower}}, everything=False)
+    assert "the offsets 25 to 29" in output
+    assert "also lacks the offsets 0 to 14, whose records move to a stray log on node 2" in output
 
 
 def test_report_does_not_suggest_starting_a_running_node(layout: ClusterLayout) -> None:

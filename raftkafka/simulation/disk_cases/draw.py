@@ -150,7 +150,14 @@ def _ordinary(layout: Case, rng: random.Random) -> Case:
     if random.Random(f"{layout.seed}/bounds").random() < 0.15:  # The broker must find the other damage without its main evidence.
         damages.append(Damage(node_id=damages[0].node_id, operation=Operation.REMOVE, place=Place.LOG_BOUNDS))
     steps = [*_history(layout, rng, damages), *_outage(layout, rng, damages)]
-    return _case(layout, steps + _undoing(damages, rng) if rng.random() < 0.2 else steps)
+    is_undone = rng.random() < 0.2 and not _rolls_back_quorum(layout, damages)
+    return _case(layout, steps + _undoing(damages, rng) if is_undone else steps)
+
+
+def _rolls_back_quorum(layout: Case, damages: Sequence[Damage]) -> bool:
+    """Returns whether most voters, but not all, continue from a backup. They reuse Raft epochs, so their former logs must not return."""
+    restored = {each.node_id for each in damages if each.operation in _FROM_BACKUP and each.place is Place.NODE}
+    return layout.node_count // 2 < len(restored) < layout.node_count
 
 
 def _during_reassignment(layout: Case, rng: random.Random) -> Case:

@@ -222,7 +222,7 @@ class Listeners:
             await inbound.stream.written()
 
     async def _accept(self, listener: socket.socket, name: str) -> None:
-        while True:
+        while listener.fileno() >= 0:  # A shutdown may close the listener after it has woken this task.
             await trio.lowlevel.wait_readable(listener)
             for _ in range(ACCEPTS_PER_TURN):
                 try:

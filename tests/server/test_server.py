@@ -24,7 +24,7 @@ from raftkafka.server import driver as driver_module
 from raftkafka.server.clock import NodeClock
 from raftkafka.server.disk import PosixDisk
 from raftkafka.server.driver import NodeDriver, NodeHalted
-from raftkafka.server.listeners import ListenError
+from raftkafka.server.listeners import ListenError, Listeners
 from raftkafka.server.poller import Poller
 from raftkafka.server.server import ShutdownTimedOut, run_server, wait_for_shutdown
 from raftkafka.server.settings import ListenerAddress, ServerSettings
@@ -240,3 +240,19 @@ async def test_port_in_use_has_helpful_error(tmp_path: Path, poller: Poller) -> 
     assert isinstance(found, ListenError)
     assert str(port) in str(found)
     assert "in use" in str(found)
+
+
+async def test_listener_that_is_closed_while_a_client_connects_ends_without_an_error() -> None:
+    """A shutdown closes the listeners before it cancels their tasks, and one of those may be about to accept a connection."""
+
+    class ClosedAtAccept(socket.socket):
+        def accept(self):
+            self.close()
+            return super().accept()
+
+    with ClosedAtAccept() as listener:
+        listener.bind(("127.0.0.1", 0))
+        listener.listen()
+        with socket.create_connection(listener.getsockname()):
+            await Listeners._accept(None, listener, "PLAINTEXT")
+        assert listener.fileno() == -1

@@ -71,9 +71,8 @@ def test_election_waits_for_every_replica(world: World) -> None:
         ({"end_offset": 90}, {"end_offset": 60, "last_epoch": 1}, 3),
         ({"end_offset": 90, "unreadable_count": 10}, {"end_offset": 60}, 2),
         ({"end_offset": 90, "unreadable_count": 10}, {"end_offset": 90}, 3),
-        ({"end_offset": 60}, {"start_offset": 90, "end_offset": 90, "last_epoch": -1}, 3),
     ],
-    ids=["incomplete but longest", "tie", "newer epoch", "holes but longest", "fewer holes", "empty after retention"],
+    ids=["incomplete but longest", "tie", "newer epoch", "holes but longest", "fewer holes"],
 )
 def test_best_log_is_elected(world: World, second: dict[str, int], third: dict[str, int], leader: int) -> None:
     world.heartbeat(2)
@@ -81,6 +80,15 @@ def test_best_log_is_elected(world: World, second: dict[str, int], third: dict[s
     report(world, 2, **second)
     report(world, 3, **third)
     assert world.partition("t").leader == leader
+
+
+def test_log_that_retention_has_emptied_is_elected_if_the_last_leader_had_reached_its_start(world: World) -> None:
+    report(world, 1, end_offset=50, expected_end_offset=90)
+    world.heartbeat(2)
+    world.heartbeat(3)
+    report(world, 2, end_offset=60)
+    report(world, 3, start_offset=90, end_offset=90, last_epoch=-1)
+    assert world.partition("t").leader == 3
 
 
 def test_election_waits_for_an_offline_log_of_an_older_release(world: World) -> None:

@@ -57,7 +57,7 @@ def record_follower_progress(replicas: Replicas, fetched: FetchedPartition, now_
         log, last_epoch = partition.log, requested.last_fetched_epoch
         if last_epoch != log.epochs.latest_epoch and not log.epochs.agrees_with(last_epoch, requested.fetch_offset - 1):
             log.verify_batch(requested.fetch_offset - 1)  # The follower may have got a corrupt leader epoch from this log.
-        if diverging_epoch(replicas, partition, context, requested) is not None:
+        if not replicas.unsafe_ignore_divergence and diverging_epoch(partition, context, requested) is not None:
             return None
         _check_bounds(partition, requested.fetch_offset)
         if requested.log_start_offset == NO_REPLICA:  # Such a fetch must not count, even if the replica has been added again since.
@@ -129,7 +129,7 @@ def _read(
     may_be_deposed = replicas.has_lost_session and not context.is_follower and leader is not None and replicas.may_be_replaced(partition)
     if may_be_deposed and offset > log.log_end_offset:  # OFFSET_OUT_OF_RANGE would make the consumer reset its position.
         raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, SESSION_EXPIRED)
-    diverging = diverging_epoch(replicas, partition, context, requested)
+    diverging = None if replicas.unsafe_ignore_divergence else diverging_epoch(partition, context, requested)
     if diverging is None:
         _check_bounds(partition, offset)
     result.high_watermark = high_watermark
@@ -219,7 +219,7 @@ def _check(partition: Partition, context: FetchContext, requested: FetchPartitio
     return leader
 
 
-def diverging_epoch(replicas: Replicas, partition: Partition, context: FetchContext, requested: FetchPartition) -> tuple[int, int] | None:
+def diverging_epoch(partition: Partition, context: FetchContext, requested: FetchPartition) -> tuple[int, int] | None:
     """Returns None if the fetcher's log is a prefix of this log.
 
     Otherwise returns (epoch, end offset) for the largest epoch in this log that is not above the fetcher's last fetched epoch. The fetcher
@@ -227,13 +227,7 @@ def diverging_epoch(replicas: Replicas, partition: Partition, context: FetchCont
     """
     last_fetched_epoch = requested.last_fetched_epoch
     log = partition.log
-    if replicas.unsafe_ignore_divergence:
-        return None
-    if last_fetched_epoch < 0:
-        if context.is_follower and log.log_start_offset < requested.log_start_offset == requested.fetch_offset:
-            _require_eligible(replicas, partition, NodeId(context.replica_id))
-        return None
-    if last_fetched_epoch == log.epochs.latest_epoch and requested.fetch_offset <= log.log_end_offset:
+    if last_fetched_epoch < 0 or (last_fetched_epoch == log.epochs.latest_epoch and requested.fetch_offset <= log.log_end_offset):
         return None
     epoch, end_offset = log.epochs.end_offset_for(last_fetched_epoch)
     if epoch < 0:
@@ -249,17 +243,6 @@ def diverging_epoch(replicas: Replicas, partition: Partition, context: FetchCont
             # The follower must restart its log before its fetches count. Otherwise it could be elected with records that diverge.
             raise ApiError(ErrorCode.OFFSET_OUT_OF_RANGE, f"{partition} has deleted the records that would verify the follower's log")
     return (epoch, end_offset) if epoch < last_fetched_epoch or end_offset < requested.fetch_offset else None
-
-
-def _require_eligible(replicas: Replicas, partition: Partition, node_id: NodeId) -> None:
-    """Makes a follower whose log is empty restart it, unless the follower may lead. Raises OFFSET_OUT_OF_RANGE for that.
-
-    An empty log has no leader epoch that would show a divergence. After an unclean election, this log may have new records at the offsets
-    that the follower has deleted. The follower would skip them, and later make the other replicas delete them too.
-    """
-    registration, leader = replicas.image.partition(partition.key), partition.leader
-    if registration is not None and leader is not None and node_id not in (*leader.maximal_isr, *registration.elr):
-        raise ApiError(ErrorCode.OFFSET_OUT_OF_RANGE, f"{partition} cannot verify the offset at which the follower's empty log starts")
 
 
 def _check_bounds(partition: Partition, fetch_offset: int) -> None:

@@ -253,7 +253,7 @@ def test_without_reports_an_offline_leader_keeps_its_partition() -> None:
     assert (cluster.partition.leader, cluster.partition.isr) == (1, NODES)
 
 
-def test_empty_log_from_before_an_unclean_election_gets_the_records_at_its_deleted_offsets() -> None:
+def test_empty_log_from_before_an_unclean_election_makes_no_replica_delete_new_records() -> None:
     cluster = DamagedCluster((1, 2), min_isr=1, properties={"log.retention.check.interval.ms": "500"})
     cluster.stop([2])
     for value in VALUES[:3]:
@@ -267,5 +267,9 @@ def test_empty_log_from_before_an_unclean_election_gets_the_records_at_its_delet
         cluster.produce(value)
     cluster.start(1)
     cluster.wait_until_healthy()
+    cluster.world.run_for(6_000)
+    cluster.stop([1])
+    cluster.start(1)
+    cluster.wait_until_healthy()
     cluster.move_leader(1)
-    assert cluster.values(1) == cluster.values(2) == VALUES * 2
+    assert (cluster.values(1), cluster.values(2)) == (VALUES[3:], VALUES * 2)

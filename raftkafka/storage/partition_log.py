@@ -133,7 +133,7 @@ class PartitionLog:
         self.on_recovery_point_lowered: Callable[[PartitionLog, bool], None] | None = None
         """Called before a truncation below the recovery point, so that its checkpoint can be lowered first.
 
-        The flag says whether the cleaner's offset was lowered too.
+        The flag says whether the cleaner's offset or the log start offset was lowered too.
         """
         self._retired: list[LogSegment] = []
         self.on_disk_failure: Callable[[PartitionLog], None] | None = None
@@ -564,6 +564,7 @@ class PartitionLog:
         with _OfflineOnFailure(self):
             self.remove_retired(below_offset=self.log_start_offset)  # The new segment may have the same name as one of them.
             self.log_start_offset = self.log_end_offset = offset
+            reuses_deleted_offsets = offset < self.deleted_end_offset
             self.deleted_end_offset = min(self.deleted_end_offset, offset)
             self.damage.set_restored(False)
             self._segments.replace_all(self._disk, LogSegment(self._disk, self.directory, offset), disposal)
@@ -572,6 +573,8 @@ class PartitionLog:
             self.epochs.clear()
             self.producers.clear()
             producer_snapshots.delete_all(self._disk, self.directory)
+            if reuses_deleted_offsets and self.on_recovery_point_lowered is not None:
+                self.on_recovery_point_lowered(self, True)  # After a power failure, the former start offset would delete the new records.
         self._update_holes()
         self._flush.truncated(offset)
         self._want_flush()

@@ -124,3 +124,8 @@ def test_entries_after_an_installed_snapshot_still_count_as_durable() -> None:
 def test_follower_may_keep_diverging_records_at_offsets_that_the_leader_has_deleted() -> None:
     """In this seed a follower joins the ISR after an unclean election, one response before it learns the leader's log start offset."""
     SEARCHES["replication"].run(699487857, NO_RULES)
+
+
+def test_log_that_restarted_at_a_lower_offset_keeps_that_start_after_a_power_failure() -> None:
+    """In this seed a former leader restarts its log after an unclean election, and loses power before its next checkpoint."""
+    SEARCHES["replication"].run(352359058, NO_RULES)

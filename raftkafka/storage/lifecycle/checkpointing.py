@@ -155,11 +155,14 @@ class LogCheckpoints:
         self._retention.retired += retired
         self._failed(directory, error)
 
-    def recovery_point_lowered(self, log: PartitionLog, was_compacted: bool) -> None:
-        """Rewrites the checkpoint before committed records are truncated, which happens after an unclean leader election."""
+    def recovery_point_lowered(self, log: PartitionLog, has_other_lower_offset: bool) -> None:
+        """Rewrites the checkpoints before committed records are replaced, which happens after an unclean leader election.
+
+        With `has_other_lower_offset`, the cleaner's offset or the log start offset has moved back too.
+        """
         directory = self._placement.of(log.key)
         self.note(directory, log)
-        if was_compacted or directory.may_claim_more(TopicPartition(log.topic, log.partition), log.recovery_point):
+        if has_other_lower_offset or directory.may_claim_more(TopicPartition(log.topic, log.partition), log.recovery_point):
             self.replace_now(directory)
 
     def replace_now(self, directory: LogDirectory) -> None:

@@ -88,8 +88,8 @@ def _loss_of_damage(partition: PartitionView, view: ClusterView, logs: Logs) -> 
     loss = f"{_ranges(leader.holes)}, which consumers then skip."
     older = {f"node {node_id}": log.start_offset for node_id, log in by_node.items() if log.start_offset < leader.start_offset}
     if older:
-        lacked = UnreadableOffsets(start_offset=min(older.values()), end_offset=leader.start_offset)
-        loss += f" The leader also lacks {_ranges([lacked])}, whose records move to a stray log on {listed(list(older))}."
+        oldest = UnreadableOffsets(start_offset=min(older.values()), end_offset=leader.start_offset)
+        loss += f" The leader also lacks {_ranges([oldest])}, whose records move to a stray log on {listed(list(older))}."
     return loss
 
 

@@ -288,6 +288,8 @@ class _Opening:
         end_offset = max(log.log_end_offset, expected.bounds.end_offset if expected.knows_start else 0)
         if expected.may_be_torn:
             end_offset = min(end_offset, self.recovery_point)
+        elif expected.knows_end and log.log_end_offset > expected.bounds.end_offset:
+            return self._aborts  # These are the files of another log, which may have been longer.
         return [entry for entry in self._aborts if entry.last_offset < end_offset]
 
     def delete_orphans(self, log: PartitionLog) -> None:

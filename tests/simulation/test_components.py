@@ -129,3 +129,8 @@ def test_follower_may_keep_diverging_records_at_offsets_that_the_leader_has_dele
 def test_log_that_restarted_at_a_lower_offset_keeps_that_start_after_a_power_failure() -> None:
     """In this seed a former leader restarts its log after an unclean election, and loses power before its next checkpoint."""
     SEARCHES["replication"].run(352359058, NO_RULES)
+
+
+def test_transaction_index_that_a_recovery_has_rewritten_survives_a_power_failure() -> None:
+    """In this seed a recovered log ends at its recovery point and rolls there. The power fails again before the next flush."""
+    SEARCHES["log"].run(29262316, NO_RULES)

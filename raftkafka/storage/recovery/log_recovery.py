@@ -337,6 +337,11 @@ def _load_derived(
             rebuild_index_from=None if scanned is None else scanned.start_offset,
             end_offset=scanned.start_offset if scanned is not None and not scanned.has_producers else None,
         )
+    if scanned is not None:
+        for segment in segments:
+            # The scan has rewritten this index. A later start does not scan a sealed segment that ends at or before the recovery point.
+            if scanned.start_offset < segment.next_offset <= log.recovery_point and segment.transaction_index.entries:
+                disk.fsync(segment.transaction_index.path)
     if segments and segments[-1].next_offset < start_offset:
         log.truncate_fully_and_start_at(start_offset, Reason.RETENTION)
     yield OPEN_LOG_US

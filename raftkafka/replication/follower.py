@@ -27,7 +27,6 @@ from raftkafka.replication.partition import UNKNOWN_OFFSET, Partition
 from raftkafka.replication.refetch import Refetch, deleted_end_offset_of, has_records, is_compacted, refetch_offset
 from raftkafka.replication.replicas import Replicas
 from raftkafka.storage.damage.lost_end import accept_end
-from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import HEADER_SIZE, batches, read_header
 from raftkafka.storage.removal import Disposal, Reason
 
@@ -60,8 +59,6 @@ def apply_fetched(replicas: Replicas, partition: Partition, result: FetchPartiti
         partition.note_peer_start(leader_start_offset)
     if _has_unverifiable_tail(partition, result.log_start_offset):
         return _restart_log(replicas, partition, result)
-    if 0 <= result.log_start_offset < log.deleted_end_offset == log.log_end_offset and log.latest_epoch() == UNKNOWN_EPOCH:
-        _forget_unverifiable_deletion(log, result.log_start_offset)
     if log.damage.is_unconfirmed:
         log.damage.confirm()
     if log.damage.expected_end_offset:
@@ -125,15 +122,6 @@ def _copy_hole(replicas: Replicas, partition: Partition, result: FetchPartitionR
     registration = replicas.image.partition(partition.key)
     is_marked = registration is not None and replicas.node_id in registration.damaged
     return FetchAction.MOVED if is_marked else FetchAction.WAIT_FOR_METADATA
-
-
-def _forget_unverifiable_deletion(log: PartitionLog, leader_deleted_end_offset: int) -> None:
-    """Makes an empty log one that only starts later, so that it makes no follower delete records when it leads.
-
-    It has no leader epoch that would show a divergence. After an unclean election, the leader may have new records at its deleted offsets.
-    """
-    log.truncate_fully_and_start_at(log.log_end_offset, Reason.RETENTION)  # The next start must not find the deleted records again.
-    log.deleted_end_offset = leader_deleted_end_offset
 
 
 def _follow_log_start(replicas: Replicas, partition: Partition, offset: int) -> bool:

@@ -251,25 +251,3 @@ def test_without_reports_an_offline_leader_keeps_its_partition() -> None:
     DAMAGES["first segment zeroed"](cluster.machine(1).disk)
     assert not cluster.read_and_report(1)
     assert (cluster.partition.leader, cluster.partition.isr) == (1, NODES)
-
-
-def test_empty_log_from_before_an_unclean_election_makes_no_replica_delete_new_records() -> None:
-    cluster = DamagedCluster((1, 2), min_isr=1, properties={"log.retention.check.interval.ms": "500"})
-    cluster.stop([2])
-    for value in VALUES[:3]:
-        cluster.produce(value)
-    cluster.delete_records(len(VALUES) + 3)
-    cluster.stop([1])
-    cluster.start(2, run_ms=2_000)
-    cluster.elect_uncleanly()
-    cluster.wait(lambda: cluster.components(2).replicas.partition(cluster.key).leader is not None)
-    for value in VALUES:
-        cluster.produce(value)
-    cluster.start(1)
-    cluster.wait_until_healthy()
-    cluster.world.run_for(6_000)
-    cluster.stop([1])
-    cluster.start(1)
-    cluster.wait_until_healthy()
-    cluster.move_leader(1)
-    assert (cluster.values(1), cluster.values(2)) == (VALUES[3:], VALUES * 2)

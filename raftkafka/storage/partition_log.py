@@ -58,7 +58,7 @@ from raftkafka.storage.record_batch import (
 )
 from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
 from raftkafka.storage.recovery.checkpoint import RecoveryCheckpoint
-from raftkafka.storage.recovery.producer_replay import recalled_batches, replaying_producers
+from raftkafka.storage.recovery.producer_replay import end_compacted_transactions, recalled_batches, replaying_producers
 from raftkafka.storage.removal import Disposal, Reason, StrayLog, rename_for_deletion
 from raftkafka.storage.segment import DELETED_SUFFIX, Extent, LogSegment
 from raftkafka.storage.segments import SegmentList
@@ -786,6 +786,8 @@ class PartitionLog:
             write_snapshot=self._write_snapshot,
         )
         end_deleted_transactions(self._segments, self.producers, self.log_start_offset)
+        if self.has_gaps:
+            end_compacted_transactions(self._segments, self.producers)
 
     def _write_snapshot(self, end_offset: int) -> None:
         producer_snapshots.write(self._disk, self.directory, self.producers, end_offset)

@@ -9,6 +9,7 @@ from raftkafka.base.scheduler import run_to_completion
 from raftkafka.storage.cleaner.plan import plan_cleaning
 from raftkafka.storage.cleaner.round import CleaningRound
 from raftkafka.storage.record_batch import ControlType
+from raftkafka.storage.removal import Reason
 from tests.storage.compact_world import SMALL, CompactWorld
 
 
@@ -41,3 +42,17 @@ def test_scan_does_not_reopen_a_transaction_whose_records_and_marker_are_gone() 
     world.log.found_damage("a test has requested a scan")
     run_to_completion(world.manager.examining(world.log))
     assert world.log.producers.open_transactions() == []
+
+
+def test_replay_reopens_only_the_transaction_that_still_has_records() -> None:
+    """The log has lost a marker, of whose transaction the cleaner had left only an empty batch."""
+    world = CompactWorld()
+    world.append((b"key", b"replaced"), producer_id=7, base_sequence=0, is_transactional=True)
+    open_offset = world.append((b"other", b"kept"), producer_id=8, base_sequence=0, is_transactional=True).base_offset
+    marker_offset = world.end_transaction(ControlType.COMMIT, 7).base_offset
+    world.end_transaction(ControlType.COMMIT, 8)
+    world.append((b"key", b"value"))
+    world.clean()
+    assert world.headers()[0].record_count == 0
+    world.log.truncate_to(marker_offset, Reason.DIVERGENCE)
+    assert world.log.producers.open_transactions() == [(8, open_offset)]

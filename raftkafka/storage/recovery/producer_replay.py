@@ -58,6 +58,28 @@ def replaying_producers(
                 segment.transaction_index.append(aborted)
 
 
+def end_compacted_transactions(segments: SegmentList, producers: ProducerStates) -> None:
+    """Ends the open transactions of which the cleaner has left no record.
+
+    It removes only the records of finished transactions, and later their markers. A replay opens such a transaction again if it begins at
+    an old snapshot, or if the log has lost its end. No marker would ever end it.
+    """
+    for producer_id, first_offset in producers.open_transactions():
+        if first_offset >= segments[0].base_offset and not _may_have_records(segments, producer_id, first_offset):
+            producers.end_transaction(producer_id, max(first_offset, producers.last_change_offset))
+
+
+def _may_have_records(segments: SegmentList, producer_id: int, start_offset: int) -> bool:
+    """Returns whether the log has a record of this producer, or a hole, from `start_offset` on."""
+    for segment in segments.from_offset(start_offset):
+        if any(hole.end_offset > start_offset for hole in segment.holes):
+            return True
+        for _, header in segment.walk(segment.find(start_offset)[0]):
+            if header.producer_id == producer_id and header.record_count:
+                return True
+    return False
+
+
 def replay_batch(producers: ProducerStates, segment: LogSegment, position: int, header: BatchHeader) -> AbortedTransaction | None:
     """Updates the producer state for one batch of a segment. Returns the transaction that it has aborted, if any."""
     if header.producer_id < 0:

@@ -131,6 +131,10 @@ def test_log_that_restarted_at_a_lower_offset_keeps_that_start_after_a_power_fai
     SEARCHES["replication"].run(352359058, NO_RULES)
 
 
+def test_abort_entry_of_an_interrupted_truncation_is_dropped() -> None:
+    SEARCHES["log"].run(121050237, NO_RULES)
+
+
 def test_transaction_index_that_a_recovery_has_rewritten_survives_a_power_failure() -> None:
     """In this seed a recovered log ends at its recovery point and rolls there. The power fails again before the next flush."""
     SEARCHES["log"].run(29262316, NO_RULES)

@@ -268,7 +268,7 @@ class _Opening:
         log.damage.load(start_offset=log.log_start_offset, end_offset=log.log_end_offset, deleted_end_offset=self._deleted_end_offset)
         if self.expected.may_be_torn:
             producer_snapshots.delete_after(self.disk, self.directory, log.recovery_point)
-        yield from Replay(self.disk, log, self._known_aborts(log), stored_end_offset=stored_end_offset).replaying()
+        yield from Replay(self.disk, log, self._known_aborts(log, clean=clean), stored_end_offset=stored_end_offset).replaying()
         epochs = log.epochs.entries
         if epochs != (self._epochs or [])[: len(epochs)]:  # The next start trusts this file up to the recovery point.
             self.disk.replace_file(f"{self.directory}/{LEADER_EPOCH_FILE}", encode_leader_epochs(epochs))
@@ -282,14 +282,14 @@ class _Opening:
             write_new_file(self.disk, f"{self.directory}/{SAVED_ABORTS_FILE}", encode_aborted(self._aborts))
             self._has_saved_aborts = True
 
-    def _known_aborts(self, log: PartitionLog) -> list[AbortedTransaction]:
+    def _known_aborts(self, log: PartitionLog, *, clean: bool) -> list[AbortedTransaction]:
         """Returns the entries of the transaction indexes for the offsets that the log had. Later ones may be from a truncated history."""
         expected = self.expected
         end_offset = max(log.log_end_offset, expected.bounds.end_offset if expected.knows_start else 0)
         if expected.may_be_torn:
             end_offset = min(end_offset, self.recovery_point)
-        elif expected.knows_end and log.log_end_offset > expected.bounds.end_offset:
-            return self._aborts  # These are the files of another log, which may have been longer.
+        elif clean and expected.knows_end and log.log_end_offset > expected.bounds.end_offset:
+            return self._aborts  # These are the files of another log. After a kill, an unfinished truncation would look the same.
         return [entry for entry in self._aborts if entry.last_offset < end_offset]
 
     def delete_orphans(self, log: PartitionLog) -> None:

@@ -78,6 +78,7 @@ def test_seed_with_a_sequel_passes(seed: int) -> None:
         pytest.param(951668479, id="a consent sets restored segments with a hole aside"),
         pytest.param(951668507, id="a kill after a scan has corrected the leader epochs"),
         pytest.param(951668688, id="a power failure before the first checkpoint, and no topic id"),
+        pytest.param(407831523, id="files that come back after a loss that no node could notice"),
         pytest.param(29262022, id="the copy of a longer log that has lost an abort marker at its end"),
     ],
 )

@@ -127,6 +127,16 @@ class Ledger:
             if transaction.marker is not None and not _is_proved(transaction, (leader, after_damage)):
                 transaction.has_lost_outcome = True
 
+    def give_up_unnoticed_end(self, leader: StoredLog) -> bool:
+        """Gives up the batches after a leader's end whose loss no node could notice, and returns whether there are any.
+
+        If their files come back, they diverge from that leader's log.
+        """
+        end_offset = max((batch.end_offset for batch in leader.batches), default=0)
+        lost = {each for each in self._acknowledged - self.expected - self._witnessed if each[0] >= end_offset}
+        self._given_up |= lost
+        return bool(lost)
+
     def release(self, is_lost: Callable[[BatchId], bool]) -> None:
         """Stops checking some batches, and the outcomes of the transactions whose markers are among them."""
         self.expected = {each for each in self.expected if not is_lost(each)}

@@ -104,6 +104,11 @@ class Replicas:
             elif self._recovery_points:
                 self._power_loss_offsets.pop(topic, None)
 
+    def note_unnoticed_loss(self) -> None:
+        """Takes note that the cluster has continued without some records, so that they stay lost if their files come back."""
+        self._has_given_up_records = True
+        self._coordinator_used_partial_state |= self.may_have_lost_records(TRANSACTION_STATE)
+
     def note_undo(self) -> None:
         """Takes note that the files are again as a power failure had left them, if there was one."""
         for topic, offset in self._first_power_loss_offsets.items():

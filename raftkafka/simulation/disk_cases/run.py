@@ -199,6 +199,8 @@ class CaseRun:
                 self._admin.require_health("before the damage")
             case Action.READ:
                 self.read(reads_committed=False, patience_ms=GLANCE_MS)
+                if self.has_leader() and self.ledger.give_up_unnoticed_end(self._leader_log()):
+                    self._replicas.note_unnoticed_loss()
             case Action.COMMIT_TAIL:
                 self._commit_tail()
             case Action.THROTTLE:

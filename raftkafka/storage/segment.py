@@ -470,6 +470,15 @@ class LogSegment:
             self._build_time_index()
         self.release()
 
+    def complete_time_index(self) -> None:
+        """Durably adds the max timestamp to the time index of a sealed segment, if a power failure has lost its last entries."""
+        indexed_timestamp = self.max_timestamp
+        self._note_times_from(self.find(self.max_timestamp_offset)[0])
+        if self.max_timestamp > indexed_timestamp:
+            self.write_indexes(closing=True)
+            self._disk.fsync(self._time_index.path)
+        self.release()
+
     def seal(self) -> None:
         """Adds the final time index entry, from which the next startup reads the max timestamp. Nothing may be appended afterwards."""
         if self.max_timestamp != NO_TIMESTAMP:

@@ -131,6 +131,10 @@ def test_log_that_restarted_at_a_lower_offset_keeps_that_start_after_a_power_fai
     SEARCHES["replication"].run(352359058, NO_RULES)
 
 
+def test_max_timestamp_survives_a_power_failure_after_a_roll_at_the_recovery_point() -> None:
+    SEARCHES["log"].run(407831982, NO_RULES)
+
+
 def test_abort_entry_of_an_interrupted_truncation_is_dropped() -> None:
     SEARCHES["log"].run(121050237, NO_RULES)
 

@@ -78,6 +78,8 @@ class CrashRecovery:
         self.start_offset = segments[first].base_offset if self.checkpoint is None else self.checkpoint.end_offset
         for segment, following in pairwise(segments[: first + 1]):
             segment.load_sealed(following.base_offset)
+            if self.expected.may_be_torn and following.base_offset == self._recovery_point:
+                segment.complete_time_index()  # The last flush may have preceded the roll, and omits the active segment's time index.
             yield OPEN_SEGMENT_US
         index = first
         while index < len(segments):

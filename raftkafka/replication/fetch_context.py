@@ -94,7 +94,7 @@ class FetchedPartition:
         failed = result.error_code != 0 or result.diverging_epoch is not None
         self.sent_high_watermark = -1 if failed else result.high_watermark
         self.sent_last_stable_offset = result.last_stable_offset
-        self.sent_log_start_offset = result.log_start_offset
+        self.sent_log_start_offset = -1 if failed else result.log_start_offset  # A follower's next request sets the high watermark again.
 
 
 class FetchContext:

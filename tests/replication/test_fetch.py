@@ -8,8 +8,9 @@ import pytest
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.config.broker import RACK_AWARE_SELECTOR
-from raftkafka.protocol.fetch_codec import FetchPartition, FetchRequestData
+from raftkafka.protocol.fetch_codec import FetchPartition, FetchPartitionResult, FetchRequestData
 from raftkafka.replication import fetch_context
+from raftkafka.replication.fetch_context import FetchedPartition
 from raftkafka.replication.fetch_service import UNREAD_FOLLOWER_LINGER_MS
 from raftkafka.replication.values import FetchReply
 from raftkafka.simulation.components.replication.world import KEY, SETTINGS, SETTLE_MS, TOPIC, Response, World, batch
@@ -362,3 +363,12 @@ def test_session_by_name_follows_a_recreated_topic() -> None:
     request = FetchRequestData(partitions=[], max_wait_ms=0, min_bytes=1, session_id=first.fetched.session_id, session_epoch=1)
     world[1].manager.fetch(request, version=12, now_ms=world.now_ms, done=second)
     assert (second.result.error_code, second.result.high_watermark) == (0, 0)
+
+
+def test_session_sends_a_partition_again_after_a_diverging_epoch() -> None:
+    """That response does not say where the leader's log starts. The follower's next request reports a current high watermark."""
+    fetched = FetchedPartition(None, (b"", 0), None)
+    offsets = {"high_watermark": 5, "last_stable_offset": 5, "log_start_offset": 0}
+    fetched.mark_sent(FetchPartitionResult(None, b"", 0, diverging_epoch=(0, 5), **offsets))
+    fetched.sent_high_watermark = 5
+    assert fetched.must_include(FetchPartitionResult(None, b"", 0, **offsets))

@@ -367,7 +367,7 @@ def test_session_by_name_follows_a_recreated_topic() -> None:
 
 def test_session_sends_a_partition_again_after_a_diverging_epoch() -> None:
     """That response does not say where the leader's log starts. The follower's next request reports a current high watermark."""
-    fetched = FetchedPartition(None, (b"", 0), None)
+    fetched = FetchedPartition(None, (b"", 0), FetchPartition(None, b"", 0, 5, 1_000))
     offsets = {"high_watermark": 5, "last_stable_offset": 5, "log_start_offset": 0}
     fetched.mark_sent(FetchPartitionResult(None, b"", 0, diverging_epoch=(0, 5), **offsets))
     fetched.sent_high_watermark = 5

@@ -73,8 +73,11 @@ def _lacks_committed_records(reports: Reports, candidate: NodeId) -> bool:
 def _lost_end(report: LogReport, best: LogReport) -> range:
     """Returns the offsets that a log has lost at its end, and that the best log may lack too.
 
-    Its records do not count if they are from an older leader epoch than the lost ones, because they may never have been committed.
+    Its records do not count if they are from an older leader epoch than the lost ones, because they may never have been committed. If they
+    are from a newer one, `diverging_offsets` decides whether the lost ones count.
     """
+    if 0 < report.expected_last_epoch < best.last_epoch:
+        return range(0)
     may_have_diverged = best.last_epoch < report.expected_last_epoch
     proven_end_offset = min(best.end_offset, _intact_end_offset(report)) if may_have_diverged else best.end_offset
     return range(max(proven_end_offset, best.start_offset), report.expected_end_offset)

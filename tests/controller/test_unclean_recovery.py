@@ -126,6 +126,15 @@ def test_only_records_of_the_lost_epoch_replace_a_lost_end(world: World, winner:
     assert lost_offsets(reports, 2) == lost
 
 
+@pytest.mark.parametrize(("committed_epoch", "lost"), [(4, range(0)), (3, range(71, 100))])
+def test_lost_end_of_an_older_epoch_counts_until_the_winner_has_committed_its_own(world: World, committed_epoch: int, lost: range) -> None:
+    of_log = partial(LogReport, topic_id=world.key("t").topic_id, partition=0)
+    epochs = ((4, 79),) if committed_epoch == 4 else ((3, 70), (4, 71))
+    winner = of_log(**log_of(*epochs, end_offset=80))
+    reports = {2: winner, 1: of_log(end_offset=50, last_epoch=3, expected_end_offset=100, expected_last_epoch=3)}
+    assert lost_offsets(reports, 2) == lost
+
+
 def log_of(*epochs: tuple[int, int], end_offset: int) -> dict[str, Any]:
     """Describes a log by its last committed record and the first record of each later epoch, as (epoch, offset)."""
     return {"recent_epochs": epochs, "last_epoch": epochs[-1][0], "end_offset": end_offset}

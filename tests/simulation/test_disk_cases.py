@@ -81,6 +81,7 @@ def test_seed_with_a_sequel_passes(seed: int) -> None:
         pytest.param(407831523, id="files that come back after a loss that no node could notice"),
         pytest.param(29262022, id="the copy of a longer log that has lost an abort marker at its end"),
         pytest.param(249108716, id="a log has lost uncommitted records of an older epoch"),
+        pytest.param(249108788, id="a power failure, and a flipped bit in a transaction index"),
     ],
 )
 def test_seed_that_once_failed(seed: int) -> None:

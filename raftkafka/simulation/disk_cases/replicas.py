@@ -3,7 +3,7 @@
 A power failure has three consequences that are the same in Apache Kafka, and that the check therefore accepts:
 - A replica truncates the data that was not fsynced at the first offset that it cannot read.
 - If the last leader has lost such data and no other replica is eligible, it is elected without a comparison of the logs.
-- A replica cannot notice that a transaction index of its fsynced data has lost an entry.
+- A replica cannot notice that a transaction index of its fsynced data has lost an entry, or has a corrupt one.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from collections.abc import Collection, Mapping
 from raftkafka.simulation.disk_cases.cases import TOPIC, TOPICS, TRANSACTION_STATE, Case, Shutdown
 from raftkafka.simulation.disk_cases.ledger import Logs, readable_ids
 from raftkafka.simulation.disk_cases.runtime import Runtime
-from raftkafka.simulation.disk_cases.stored_logs import Batch, BatchId, StoredLog, read_log, recovery_point
+from raftkafka.simulation.disk_cases.stored_logs import Abort, Batch, BatchId, StoredLog, read_log, recovery_point
 
 
 class Replicas:
@@ -48,7 +48,7 @@ class Replicas:
         """Each batch as it was first read, by topic. Its checksum does not show that its leader epoch is corrupt."""
         self._power_loss_offsets: dict[str, int] = {}
         self._first_power_loss_offsets: dict[str, int] = {}
-        self._unnoticed_aborts: dict[int, set[int]] = {node_id: set() for node_id in case.node_ids}
+        self._unnoticed_aborts: dict[int, set[Abort]] = {node_id: set() for node_id in case.node_ids}
 
     def read(self, topic: str) -> Logs:
         """Returns what is readable on each replica, without what it must truncate after a power failure."""
@@ -82,10 +82,10 @@ class Replicas:
 
     def note_change(self, *, before: Mapping[str, Logs], after: Mapping[str, Logs]) -> None:
         """Takes note of a change to the disks, given the logs by topic."""
-        for node_id, offsets in self._unnoticed_aborts.items():
+        for node_id, aborts in self._unnoticed_aborts.items():
             fsynced_end_offset = self._recovery_points.get(node_id, {}).get(TOPIC, 0) if node_id in self._damaged else 0
-            offsets.update(each.marker_offset for each in before[TOPIC][node_id].aborted if each.marker_offset < fsynced_end_offset)
-            offsets.difference_update(each.marker_offset for each in after[TOPIC][node_id].aborted)
+            aborts.update(each for each in before[TOPIC][node_id].aborted if each.marker_offset < fsynced_end_offset)
+            aborts.difference_update(after[TOPIC][node_id].aborted)
         for node_id in self._case.node_ids if self.uncommitted else ():
             ids = read_log(self._runtime.files(node_id), TOPIC, self._topic_ids[TOPIC]).ids
             if ids & self.uncommitted and max(ids) not in self.uncommitted:
@@ -120,7 +120,7 @@ class Replicas:
 
     def unnoticed_aborts(self) -> set[int]:
         """Returns the offsets of the abort markers whose index entries a replica has lost after a power failure."""
-        return set().union(*self._unnoticed_aborts.values())
+        return {abort.marker_offset for aborts in self._unnoticed_aborts.values() for abort in aborts}
 
     def intact(self, topic: str) -> list[int]:
         """Returns the nodes that the damage has left with the end of a topic's log, and with every batch from their own start on."""

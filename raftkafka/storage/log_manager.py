@@ -641,7 +641,7 @@ class LogManager:
         self.placement.put(log.key, directory)
         log.decisions = self._settings.decisions
         log.on_flush_wanted = self._want_flush
-        log.on_recovery_point_lowered = self._checkpoints.recovery_point_lowered
+        log.on_offset_lowered = self._checkpoints.offset_lowered
         log.on_disk_failure = self._disk_failed
         log.on_corruption = self._log_corrupted
         log.damage.on_change = partial(self._damage_changed, log.key)

@@ -130,10 +130,10 @@ class PartitionLog:
         """Called when the log needs a flush soon: after a segment roll, or because of `flush.messages` or `flush.ms`."""
         self.on_flushed: Callable[[PartitionLog], None] | None = None
         """Called when a flush completes. `recovery_point` may have advanced."""
-        self.on_recovery_point_lowered: Callable[[PartitionLog, bool], None] | None = None
-        """Called before a truncation below the recovery point, so that its checkpoint can be lowered first.
+        self.on_offset_lowered: Callable[[PartitionLog, bool], None] | None = None
+        """Called when a truncation lowers a checkpointed offset, so that the checkpoint is durable before new records reuse the offsets.
 
-        The flag says whether the cleaner's offset or the log start offset was lowered too.
+        The flag says whether the cleaner's offset or the log start offset is lower, and not only the recovery point.
         """
         self._retired: list[LogSegment] = []
         self.on_disk_failure: Callable[[PartitionLog], None] | None = None
@@ -573,8 +573,8 @@ class PartitionLog:
             self.epochs.clear()
             self.producers.clear()
             producer_snapshots.delete_all(self._disk, self.directory)
-            if reuses_deleted_offsets and self.on_recovery_point_lowered is not None:
-                self.on_recovery_point_lowered(self, True)  # After a power failure, the former start offset would delete the new records.
+            if reuses_deleted_offsets and self.on_offset_lowered is not None:
+                self.on_offset_lowered(self, True)  # After a power failure, the former start offset would delete the new records.
         self._update_holes()
         self._flush.truncated(offset)
         self._want_flush()
@@ -663,9 +663,9 @@ class PartitionLog:
         self.clean_end_offset = min(self.clean_end_offset, offset)
         if self.recovery_point > offset or was_compacted:
             self._flush.truncated(offset)
-            if self.on_recovery_point_lowered is not None:
+            if self.on_offset_lowered is not None:
                 with _OfflineOnFailure(self):
-                    self.on_recovery_point_lowered(self, was_compacted)
+                    self.on_offset_lowered(self, was_compacted)
 
     def note_gaps(self) -> None:
         """Records that the log may have offset gaps, so that recovery does not treat a gap as corruption."""

@@ -155,7 +155,7 @@ class LogCheckpoints:
         self._retention.retired += retired
         self._failed(directory, error)
 
-    def recovery_point_lowered(self, log: PartitionLog, has_other_lower_offset: bool) -> None:
+    def offset_lowered(self, log: PartitionLog, has_other_lower_offset: bool) -> None:
         """Rewrites the checkpoints before committed records are replaced, which happens after an unclean leader election.
 
         With `has_other_lower_offset`, the cleaner's offset or the log start offset has moved back too.

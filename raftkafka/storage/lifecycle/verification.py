@@ -160,7 +160,7 @@ class LogVerification:
             self._observe(observed("log-incomplete", topic=log.topic, partition=log.partition, reason=reason))
         has_grown = expected.knows_end and log.log_end_offset > expected.bounds.end_offset
         if has_grown or reason is not None or self.is_copy:
-            log.damage.is_unconfirmed = log.log_end_offset > 0
+            log.damage.is_unconfirmed = log.bounds.end_offset > 0  # An empty log that has lost its records may get its files back.
 
     def begin_recording(self) -> None:
         """Finds the logs that are missing, and replaces the files. Call it when all logs are open."""

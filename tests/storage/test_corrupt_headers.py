@@ -54,6 +54,18 @@ def test_flipped_bit_in_any_header_is_found_before_a_reader_gets_that_batch(fiel
             assert world.log.epochs.entries == [(0, 0), (1, 10), (2, 20)], (offset, bit)
 
 
+@pytest.mark.parametrize("offset", [3, 5, 29], ids=["within the segment", "last of the segment", "last of the log"])
+def test_zeros_up_to_a_base_offset_do_not_move_that_batch_to_offset_zero(offset: int) -> None:
+    world = filled(ONE_SEGMENT if offset == 29 else attrs.evolve(SMALL, segment_bytes=500))
+    path, position = place_of(world, offset)
+    assert path == place_of(world, 0)[0]
+    stop(world, "stopped")
+    world.disk.overwrite_externally(path, 0, bytes(position + 8))
+    world.restart()
+    world.give_up_holes()
+    assert world.values() == VALUES[offset + 1 :]
+
+
 def test_older_epoch_checkpoint_does_not_make_the_only_batch_of_the_last_epoch_corrupt() -> None:
     world = filled()
     world.log.append_as_follower(replicated(len(VALUES), 3, b"last"))

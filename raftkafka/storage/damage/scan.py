@@ -128,11 +128,15 @@ class SegmentScanner:
         following = self._following if is_last else self._header_at(end_position)
         if contradicts_file and self._are_neighbours_as_stored(following):
             return False
+        if is_after_hole and not skips_offsets:
+            # The bytes before this batch are in the place of no other. Unless what follows confirms that, the batch is the value of a
+            # record, or has lost its base offset.
+            reaches_end = is_last and header.next_offset >= self._segment.next_offset
+            if not (reaches_end or (following is not None and following.base_offset == header.next_offset)):
+                return False
         if following is None:
             if skips_offsets and content.end_offset < self._segment.next_offset < header.next_offset:
                 return False  # The batch would skip the recorded end of the log.
-            if is_after_hole and not skips_offsets and not is_last:
-                return False  # The bytes around this batch are in the place of no other, so it is the value of a record.
             has_valid_offset = not skips_offsets or is_within_segment or is_after_hole or self._may_have_gaps
             return has_valid_offset and epoch >= content.last_epoch
         has_high_offset = skips_offsets and content.end_offset < following.base_offset < header.next_offset

@@ -224,7 +224,7 @@ class LogSegment:
             end_offset = header.next_offset
             if end_offset > offset:
                 if header.base_offset > offset:
-                    self._verify_before_gap(start, end)
+                    self._verify_passed(start, end)
                 return position, header
             start, end = position, position + header.batch_length + LENGTH_OVERHEAD
         for hole in self.holes:
@@ -233,11 +233,11 @@ class LogSegment:
         if end != self.size_bytes or 0 < indexed == end:
             raise CorruptRecord(f"{self.log_path}: the search for offset {offset} ends at position {end} of {self.size_bytes}")
         if offset < self.next_offset:
-            self._verify_before_gap(start, end)
+            self._verify_passed(start, end)
         return end, None
 
-    def _verify_before_gap(self, position: int, end_position: int) -> None:
-        """Raises `CorruptRecord` if the batch between these positions is corrupt. A wrong length or record count would look like a gap."""
+    def _verify_passed(self, position: int, end_position: int) -> None:
+        """Raises `CorruptRecord` if the batch between these positions is corrupt. A lookup must not pass it because of a wrong header."""
         if position < end_position <= self._unverified_end:
             validate(self._read(position, end_position - position))
 
@@ -337,11 +337,19 @@ class LogSegment:
         return self._open(create=True).size_bytes
 
     def offset_for_timestamp(self, timestamp: int, start_offset: int) -> TimedRecord | None:
-        """Returns the first record at or after `start_offset` whose timestamp is at least `timestamp`."""
+        """Returns the first record at or after `start_offset` whose timestamp is at least `timestamp`.
+
+        Raises `CorruptRecord` if the time index leads past that record, or if a batch on the way is corrupt.
+        """
         if timestamp > self.max_timestamp:
             return None
-        from_offset = max(self.time_index.floor(timestamp), start_offset)
-        for position, header in self.walk(self.find(from_offset)[0]):
+        indexed_offset = self.time_index.floor(timestamp)
+        if indexed_offset > self.base_offset:
+            indexed = self.header_of(indexed_offset)
+            if indexed is None or indexed.max_timestamp >= timestamp:
+                raise CorruptRecord(f"{self._time_index.path}: the entry for the timestamp {timestamp} leads to offset {indexed_offset}")
+        for position, header in self.walk(self.find(max(indexed_offset, start_offset))[0]):
+            self._verify_passed(position, position + header.size_bytes)
             if header.max_timestamp < timestamp:
                 continue
             for record in timed_records(self.read_batch(position, header), header):

@@ -56,3 +56,21 @@ def test_replay_reopens_only_the_transaction_that_still_has_records() -> None:
     assert world.headers()[0].record_count == 0
     world.log.truncate_to(marker_offset, Reason.DIVERGENCE)
     assert world.log.producers.open_transactions() == [(8, open_offset)]
+
+
+def test_segment_from_before_a_compaction_keeps_its_transaction_aborted() -> None:
+    world = CompactWorld(attrs.evolve(SMALL, delete_retention_ms=10**9))
+    world.append((b"key", b"committed" * 30))
+    world.append((b"key", b"aborted"), producer_id=7, base_sequence=0, is_transactional=True)
+    world.end_transaction(ControlType.ABORT, 7)
+    path = world.log.segments[0].log_path
+    backup = world.disk.read_file(path)
+    for number in range(2):
+        world.append((b"other", b"value" * 80), producer_id=7, producer_epoch=number + 1, base_sequence=0)
+        world.clean()
+    assert not world.log.segments[0].transaction_index.entries
+    run_to_completion(world.manager.closing(5))
+    world.process_pending()
+    world.disk.replace_file(path, backup)
+    world.restart()
+    assert world.committed_values()[b"key"] == b"committed" * 30

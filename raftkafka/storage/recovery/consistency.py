@@ -48,7 +48,7 @@ class Expectation:
 
 
 def require_bounds(log: PartitionLog, expected: Expectation) -> None:
-    """Raises `CorruptRecord` if a log lacks records that it had."""
+    """Raises `CorruptRecord` if a log lacks records that it had, or has other segments."""
     bounds = expected.bounds
     if not expected.knows_start:
         return
@@ -62,7 +62,7 @@ def require_bounds(log: PartitionLog, expected: Expectation) -> None:
         if last is None or last.next_offset != bounds.end_offset:
             raise CorruptRecord(f"no batch ends at offset {bounds.end_offset}, where the log had ended")
     size_bytes = log.segments.bytes_between(start_offset=bounds.start_offset, end_offset=bounds.sealed_end_offset)
-    if size_bytes < bounds.sealed_bytes:
+    if bounds.sealed_bytes not in (0, size_bytes):  # A longer segment may be from before a compaction, so its indexes do not fit.
         raise CorruptRecord(
             f"the segments before offset {bounds.sealed_end_offset} have {size_bytes} bytes instead of {bounds.sealed_bytes}"
         )

@@ -88,7 +88,8 @@ class Replicas:
             aborts.difference_update(after[TOPIC][node_id].aborted)
         for node_id in self._case.node_ids if self.uncommitted else ():
             ids = read_log(self._runtime.files(node_id), TOPIC, self._topic_ids[TOPIC]).ids
-            if ids & self.uncommitted and max(ids) not in self.uncommitted:
+            writes_past_them = node_id in self._damaged and self._runtime.is_running(node_id)
+            if ids & self.uncommitted and (max(ids) not in self.uncommitted or writes_past_them):
                 self.buried_tail_offset = min(self.uncommitted)[0]
         for node_id, log in after[TOPIC].items():
             if self._leaves_apparent_hole(node_id, before=before[TOPIC][node_id], after=log):

@@ -427,6 +427,7 @@ class CaseRun:
             if not reading.stuck and not self._admin.problem():
                 break
             self.recover()
+        self._release_forgotten_batches()
         logs = self._replicas.read(TOPIC)
         self.ledger.require_kept(logs, when)
         everything, committed = self._check_served(when, patience_ms=self._runtime.patience_ms)

@@ -386,7 +386,7 @@ class PartitionLog:
             for position, header in found:
                 self._note_replicated(records, [(position, header)])
                 if (header.producer_id, header.base_offset) in uncommitted:
-                    self.producers.begin_transaction(header)
+                    self.producers.begin_transaction(header.producer_id, header.base_offset)
             end_offset = found[-1][1].next_offset
             hole = Hole(start_offset=self.log_end_offset, end_offset=end_offset)
             missing.reindex([], [hole], end_offset=end_offset)

@@ -228,11 +228,13 @@ class ProducerStates:
             return None
         return AbortedTransaction(header.producer_id, first_offset, offset, next(iter(self._ongoing), offset + 1))
 
-    def begin_transaction(self, header: BatchHeader) -> None:
-        """Opens a transaction at a batch that replaces its first one, which this log does not have."""
-        entry = self._entries.setdefault(header.producer_id, ProducerEntry(header.producer_id, header.producer_epoch))
-        entry.transaction_first_offset = header.base_offset
-        self._ongoing[header.base_offset] = header.producer_id
+    def begin_transaction(self, producer_id: int, first_offset: int) -> None:
+        """Opens a transaction whose first batch is in a hole, unless the producer has an open one."""
+        self.last_change_offset = max(self.last_change_offset, first_offset)
+        entry = self._entries.setdefault(producer_id, ProducerEntry(producer_id, 0))
+        if entry.transaction_first_offset == NO_OFFSET:
+            entry.transaction_first_offset = first_offset
+            self._ongoing[first_offset] = producer_id
 
     def end_transaction(self, producer_id: int, marker_offset: int) -> None:
         """Ends the open transaction of a producer, if it has one."""

@@ -85,6 +85,7 @@ def test_seed_with_a_sequel_passes(seed: int) -> None:
         pytest.param(485017707, id="all segments are removed, and come back after a start"),
         pytest.param(485018149, id="zeros end just after the base offset of a batch"),
         pytest.param(485018096, id="a running node writes past the uncommitted segment of another one"),
+        pytest.param(153381526, id="a flipped bit in a producer epoch"),
     ],
 )
 def test_seed_that_once_failed(seed: int) -> None:

@@ -443,6 +443,23 @@ def test_corrupt_batch_of_an_open_transaction_holds_the_last_stable_offset_back(
     assert world.log.last_stable_offset(world.log.log_end_offset) == 0
 
 
+@pytest.mark.parametrize("is_first_batch", [False, True])
+@pytest.mark.parametrize("byte", [51, 52, 56], ids=["high epoch", "low epoch", "sequence"])
+def test_corrupt_header_does_not_lock_its_producer_out(byte: int, is_first_batch: bool) -> None:
+    world = LogWorld(ONE_SEGMENT)
+    if not is_first_batch:
+        write_transaction(world, b"first", ControlType.COMMIT, sequence=0)
+    sequence = 0 if is_first_batch else 1
+    write_transaction(world, b"corrupt", None, sequence=sequence)
+    path, position = place_of(world, world.log.log_end_offset - 2)
+    stop(world, "killed")
+    world.disk.overwrite_externally(path, position + byte, b"\4")
+    world.restart()
+    world.give_up_holes()
+    write_transaction(world, b"retried", ControlType.COMMIT, sequence=sequence)
+    assert read_committed(world)[-1] == b"retried"
+
+
 @pytest.mark.parametrize("is_marker_truncated", [False, True])
 def test_transaction_that_was_open_stays_open_when_the_log_loses_its_end(is_marker_truncated: bool) -> None:
     world = LogWorld(ONE_SEGMENT)

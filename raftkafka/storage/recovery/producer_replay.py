@@ -96,15 +96,16 @@ def replay_batch(producers: ProducerStates, segment: LogSegment, position: int, 
 def replay_hole(producers: ProducerStates, hole: Hole, aborts: Iterable[AbortedTransaction]) -> None:
     """Updates the producer state with what is still known of a hole: its headers, and the abort markers that a transaction index lists.
 
-    A consumer may get a corrupt batch, so its transaction must hold the last stable offset back like any other.
+    A consumer may get a corrupt batch, so its transaction must hold the last stable offset back like any other. The batch changes no
+    producer epoch or sequence number, because a wrong one would lock its producer out.
     """
     known: dict[int, BatchHeader | AbortedTransaction] = {header.last_offset: header for header in hole.headers}
     known |= {entry.last_offset: entry for entry in aborts if hole.start_offset <= entry.last_offset < hole.end_offset}
     for offset, item in sorted(known.items()):
         if isinstance(item, AbortedTransaction):
             producers.end_transaction(item.producer_id, offset)
-        elif item.producer_id >= 0 and not may_be_marker(item):
-            producers.appended(item, item.base_offset, offset)
+        elif item.producer_id >= 0 and item.is_transactional and not may_be_marker(item):
+            producers.begin_transaction(item.producer_id, item.base_offset)
 
 
 def recalled_batches(segments: SegmentList, end_offset: int) -> list[BatchHeader]:

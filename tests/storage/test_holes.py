@@ -460,6 +460,24 @@ def test_corrupt_header_does_not_lock_its_producer_out(byte: int, is_first_batch
     assert read_committed(world)[-1] == b"retried"
 
 
+@pytest.mark.parametrize("end_offset", range(1, 9))
+def test_new_transaction_commits_wherever_a_restored_log_has_lost_its_end(end_offset: int) -> None:
+    source, world = LogWorld(ONE_SEGMENT), LogWorld(ONE_SEGMENT)
+    for sequence, outcome in enumerate((ControlType.COMMIT, ControlType.ABORT, ControlType.ABORT)):
+        write_transaction(source, outcome.name.encode(), outcome, sequence=sequence)
+    path, position = place_of(source, end_offset)
+    stop(source, "stopped")
+    source.disk.shorten_externally(path, position)
+    stop(world, "stopped")
+    for each in source.disk.files_in(DIRECTORY):
+        world.disk.replace_file(each, source.disk.read_file(each))
+    world.restart()
+    if world.log.damage.expected_end_offset:  # A leader does the same.
+        accept_end(world.log, leader_epoch=0)
+    write_transaction(world, b"new", ControlType.COMMIT, sequence=(end_offset + 2) // 3)
+    assert read_committed(world) == [b"COMMIT", b"new"]
+
+
 @pytest.mark.parametrize("is_marker_truncated", [False, True])
 def test_transaction_that_was_open_stays_open_when_the_log_loses_its_end(is_marker_truncated: bool) -> None:
     world = LogWorld(ONE_SEGMENT)

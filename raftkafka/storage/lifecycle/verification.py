@@ -39,7 +39,6 @@ from raftkafka.storage.bounds_file import (
     read_bounds,
 )
 from raftkafka.storage.checkpoints import LOG_START_OFFSET_FILE, RECOVERY_POINT_FILE
-from raftkafka.storage.damage.lost_end import lost_aborts
 from raftkafka.storage.directories.log_directory import LogDirectory
 from raftkafka.storage.directories.placement import LogPlacement
 from raftkafka.storage.partition_log import PartitionLog
@@ -245,7 +244,8 @@ class LogVerification:
         if expected.knows_end and 0 <= log.last_record_epoch < expected.bounds.last_epoch:
             log.damage.expect_end(expected.bounds)
             return f"the log ends in leader epoch {log.last_record_epoch} instead of {expected.bounds.last_epoch}"
-        if aborts := lost_aborts(log):
+        aborts = log.segments.active.transaction_index.entries
+        if aborts and aborts[-1].last_offset >= log.log_end_offset:
             log.damage.expect_end(LogBounds(end_offset=aborts[-1].last_offset + 1))
             return f"the log ends at offset {log.log_end_offset}, but had an abort marker at offset {aborts[-1].last_offset}"
         # A kill can leave one append unrecorded, but that needs no scan.

@@ -86,6 +86,9 @@ def test_seed_with_a_sequel_passes(seed: int) -> None:
         pytest.param(485018149, id="zeros end just after the base offset of a batch"),
         pytest.param(485018096, id="a running node writes past the uncommitted segment of another one"),
         pytest.param(153381526, id="a flipped bit in a producer epoch"),
+        pytest.param(153381494, id="a power failure loses the high watermark that decides between two logs"),
+        pytest.param(153381516, id="a reassignment removes the last copy of records that were given up"),
+        pytest.param(153381896, id="a corrupt producer id opens a transaction on a later leader"),
     ],
 )
 def test_seed_that_once_failed(seed: int) -> None:

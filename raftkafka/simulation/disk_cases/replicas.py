@@ -13,7 +13,7 @@ from collections.abc import Collection, Mapping
 from raftkafka.simulation.disk_cases.cases import TOPIC, TOPICS, TRANSACTION_STATE, Case, Shutdown
 from raftkafka.simulation.disk_cases.ledger import Logs, readable_ids
 from raftkafka.simulation.disk_cases.runtime import Runtime
-from raftkafka.simulation.disk_cases.stored_logs import Abort, Batch, BatchId, StoredLog, read_log, recovery_point
+from raftkafka.simulation.disk_cases.stored_logs import Abort, Batch, BatchId, StoredLog, read_log, recovery_point, stored_high_watermark
 
 
 class Replicas:
@@ -134,6 +134,13 @@ class Replicas:
             return max(stored, default=None) in log.ids and (node_id not in self._damaged or not lacking)
 
         return [node_id for node_id, log in self.after_damage[topic].items() if is_intact(node_id, log)]
+
+    def proves_its_history(self, node_id: int, topic: str) -> bool:
+        """Returns whether a replica's stored high watermark shows that the uncommitted batches of another one were never committed."""
+        if topic != TOPIC or not self.uncommitted:
+            return True
+        first_offset, _ = min(self.uncommitted)
+        return stored_high_watermark(self._runtime.files(node_id), topic) > first_offset
 
     def lacking_bytes(self, node_id: int) -> int:
         """Returns the size of the batches that a replica may have to fetch. A running leader can still send those of a removed file."""

@@ -298,6 +298,9 @@ class CaseRun:
 
     def _release_forgotten_batches(self) -> None:
         """Stops checking the batches that no broker can tell from ordinary ones."""
+        if self._is_reassigned():  # A removed replica does not know that the operator has given up records which only it has.
+            remaining = {node_id: self._replicas.after_damage[TOPIC][node_id] for node_id in self._admin.replicas}
+            self.ledger.kept -= self._given_up[TOPIC] - readable_ids(remaining)
         if (offset := self._replicas.buried_tail_offset) is not None:
             self.ledger.release(lambda batch_id: batch_id[0] >= offset)
         if self._may_expire_again:
@@ -310,7 +313,8 @@ class CaseRun:
         starts_later = leader is not None and any(log.batches and log.start_offset < logs[leader].start_offset for log in logs.values())
         lacked_by_leader = set() if leader is None else readable_ids(logs) - logs[leader].ids
         leader_may_lack_records = starts_later or not lacked_by_leader.isdisjoint(self._given_up[topic])
-        if (intact := self._replicas.intact(topic)) and not leader_may_lack_records:
+        intact = [each for each in self._replicas.intact(topic) if leader is not None or self._replicas.proves_its_history(each, topic)]
+        if intact and not leader_may_lack_records:
             text = f"{topic}-0 waits for an unclean election, although the replica on node {intact[0]} was intact"
             raise Violation(text, invariant=RECOVERY_WORKS)
         if topic == TOPIC and leader is not None:
@@ -377,12 +381,17 @@ class CaseRun:
         return False
 
     def _end_transactions(self) -> None:
-        """Restarts the producers, which aborts their transactions. A transaction may then hang only if records were lost."""
+        """Restarts the producers, which aborts their transactions."""
         try:
             for producer in self._transactional:
                 producer.initialize()
         except ProducerFailed as failure:
             raise Violation(f"a producer cannot start: {failure}", invariant=RECOVERY_WORKS) from None
+        self._abort_hanging_transactions()
+
+    def _abort_hanging_transactions(self) -> None:
+        """Aborts the transactions that stay open on the leader. That may happen only if records were lost or are corrupt."""
+        self._wire.find_leader(TOPIC)
         if wait_until(self._runtime, lambda: not self._admin.open_transactions(), timeout_ms=self._runtime.patience_ms // 4):
             return
         for hanging in self._admin.open_transactions():
@@ -405,6 +414,7 @@ class CaseRun:
         for node_id in self._admin.replicas:
             self._say(f"make node {node_id} the leader")
             self._admin.move_leader(node_id, invariant=MARK_IS_GONE)
+            self._abort_hanging_transactions()
             self._check_reads(f"when node {node_id} leads after a restart")
         if not (self.case.has_power_failure or self._may_expire_again):
             self._check_start_offsets()

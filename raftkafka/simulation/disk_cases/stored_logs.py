@@ -167,7 +167,16 @@ def _all_files(files: Files) -> list[str]:
 
 def recovery_point(files: Files, topic: str) -> int:
     """Returns the offset up to which a node has recorded that its replica is fsynced, or 0."""
-    paths = files.below(f"{LOG_DIR}/recovery-point-offset-checkpoint")
+    return _checkpointed_offset(files, "recovery-point-offset-checkpoint", topic)
+
+
+def stored_high_watermark(files: Files, topic: str) -> int:
+    """Returns the high watermark with which a node starts, or 0."""
+    return _checkpointed_offset(files, "replication-offset-checkpoint", topic)
+
+
+def _checkpointed_offset(files: Files, name: str, topic: str) -> int:
+    paths = files.below(f"{LOG_DIR}/{name}")
     found = re.search(rb"^%b 0 (\d+)$" % topic.encode(), files.read(paths[0]), re.MULTILINE) if paths else None
     return int(found[1]) if found else 0
 

@@ -66,6 +66,19 @@ def test_missing_log_is_recreated_and_reported_when_all_directories_are_online()
     assert not placement.is_recreated(KEY)
 
 
+@pytest.mark.parametrize("is_same_topic", [True, False])
+def test_replaced_disk_does_not_give_the_log_of_a_deleted_topic_to_its_successor(is_same_topic: bool) -> None:
+    node = TwoDirectories()
+    old = node.create(KEY)
+    old.append_as_leader(bytearray(produced(b"old")), leader_epoch=0, wall_ms=1000)
+    node.manager.verification.reported()
+    node.disk.remove_externally(f"{old.directory}/partition.metadata")
+    node.disk.remove_externally(f"{'b' if old.directory[0] == 'a' else 'a'}/log-bounds")
+    manager = node.restart()
+    run_to_completion(manager.adopting(KEY if is_same_topic else KEY._replace(topic_id=bytes(16)), "events"))
+    assert len(manager) == is_same_topic
+
+
 def test_log_created_while_a_directory_was_offline_supersedes_the_old_one() -> None:
     """The replica was removed from this broker and added again in the meantime, so the returning directory has stale data."""
     node = TwoDirectories()

@@ -189,6 +189,11 @@ class LogVerification:
         is_directory_gone = assigned != NO_DIRECTORY_ID and assigned not in self._placement.online_ids()
         return self._is_enabled and (key in self.incomplete or not self._lists_all_logs or is_directory_gone)
 
+    def may_have_had_in(self, directory: LogDirectory, key: PartitionKey) -> bool:
+        """Like `may_have_had`, for one directory. If its file lists all logs, the files of the other directories do not matter."""
+        previous = self._current(directory)
+        return key in self.incomplete if previous is not None and previous.lists_all_logs else self.may_have_had(key)
+
     def recreating(self, key: PartitionKey, topic: str) -> None:
         """Records that a replica which may have had records starts with an empty log."""
         self.incomplete[key] = None

@@ -122,6 +122,19 @@ def test_no_flipped_bit_in_a_file_of_the_log_directory_deletes_a_record(name: st
         assert world.log.log_start_offset == 9 or not is_clean, position
 
 
+@pytest.mark.parametrize("is_clean", [True, False], ids=["stopped", "killed"])
+def test_no_missing_file_of_the_log_directory_brings_deleted_records_back(is_clean: bool) -> None:
+    for name in (BOUNDS_FILE, *LISTING_ALL_LOGS, LOG_START_OFFSET_FILE):
+        world = filled()
+        world.log.advance_log_start(9)
+        world.flush()
+        if is_clean:
+            world.shut_down_cleanly()
+        world.disk.remove_externally(f"data/{name}")
+        world.restart()
+        assert world.log.log_start_offset == 9, name
+
+
 def test_batch_from_before_the_restart_is_verified_when_it_is_read() -> None:
     world = filled()
     world.flush()

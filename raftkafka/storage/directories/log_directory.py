@@ -54,6 +54,8 @@ class LogDirectory:
     """Whether a log needed recovery despite the clean shutdown marker."""
     corrupt_checkpoints: set[str] = attrs.field(factory=set)
     """The names of the checkpoint files that could not be parsed at startup."""
+    missing_checkpoints: set[str] = attrs.field(factory=set)
+    """The names of the checkpoint files that did not exist at startup."""
     clean_broker_epoch: int | None = None
     """The broker epoch in the clean shutdown marker."""
     recovery_points: dict[TopicPartition, int] = attrs.field(factory=dict)
@@ -173,6 +175,7 @@ class LogDirectory:
     ) -> Generator[int, None, dict[TopicPartition, int]]:
         path = self.file(name)
         if not disk.exists(path):
+            self.missing_checkpoints.add(name)
             return {}
         data = disk.read_file(path)
         try:

@@ -112,7 +112,8 @@ class LogVerification:
             return
         has_deleted_records = bounds.first_file_offset < bounds.start_offset
         has_checksum = directory in self._previous and self._previous[directory].has_checksum
-        is_more_reliable = (directory.clean and has_checksum) or LOG_START_OFFSET_FILE in directory.corrupt_checkpoints
+        is_checkpoint_lost = LOG_START_OFFSET_FILE in directory.corrupt_checkpoints | directory.missing_checkpoints
+        is_more_reliable = (directory.clean and has_checksum) or is_checkpoint_lost
         if bounds.start_offset < directory.log_start_offsets.get(place, 0) or (has_deleted_records and is_more_reliable):
             directory.log_start_offsets[place] = bounds.start_offset
 

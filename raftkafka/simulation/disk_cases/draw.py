@@ -155,9 +155,11 @@ def _ordinary(layout: Case, rng: random.Random) -> Case:
 
 
 def _rolls_back_quorum(layout: Case, damages: Sequence[Damage]) -> bool:
-    """Returns whether most voters, but not all, continue from a backup. They reuse Raft epochs, so their former logs must not return."""
-    restored = {each.node_id for each in damages if each.operation in _FROM_BACKUP and each.place is Place.NODE}
-    return layout.node_count // 2 < len(restored) < layout.node_count
+    """Returns whether most voters continue from a backup. They reuse Raft epochs, so their former files may return only as a whole."""
+    restores = [each for each in damages if each.operation in _FROM_BACKUP]
+    voters = {each.node_id for each in restores if each.place in (Place.NODE, Place.METADATA_LOG)}
+    whole_nodes = {each.node_id for each in restores if each.place is Place.NODE}
+    return len(voters) > layout.node_count // 2 and len(whole_nodes) < layout.node_count
 
 
 def _during_reassignment(layout: Case, rng: random.Random) -> Case:

@@ -144,7 +144,7 @@ def read_log(files: Files, topic: str, topic_id: bytes) -> StoredLog:
     if not (base64.urlsafe_b64decode(named[1] + b"==") == topic_id if named else _is_recorded(files, topic, topic_id)):
         return StoredLog(on_disk=on_disk)
     own = {int(Path(path).stem): batches for path, batches in segments.items() if path.startswith(f"{directory}/")}
-    batches = [batch for start, end in pairwise([*own, math.inf]) for batch in own[int(start)] if batch.base_offset < end]
+    batches = [batch for start, end in pairwise([*own, math.inf]) for batch in own[int(start)] if batch.end_offset <= end]
     return StoredLog(
         start_offset=min(own, default=0),
         batches=tuple(sorted(batches, key=lambda batch: batch.base_offset)),

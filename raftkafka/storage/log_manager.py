@@ -362,6 +362,8 @@ class LogManager:
             self.verification.forget(directory, log)
 
     def _take_out(self, key: PartitionKey) -> tuple[PartitionLog, LogDirectory] | None:
+        if self._stopping:  # The final `log-bounds` may already list the log, so the next start would miss it. That start sets it aside.
+            return None
         log = self._logs.pop(key, None)
         self.damaged.pop(key, None)
         self.moves.forget(key)

@@ -55,6 +55,16 @@ def test_deleted_log_is_removed_immediately_and_its_files_after_the_delay() -> N
     assert not world.disk.exists(f"data/{name}")
 
 
+def test_log_that_is_removed_at_the_end_of_a_shutdown_is_not_missed_at_the_next_start() -> None:
+    world = LogWorld()
+    world.append(b"a")
+    world.manager.verification.reported()
+    world.shut_down_cleanly()
+    world.manager.delete(KEY, now_ms=0, reason=Reason.REASSIGNMENT)
+    world.restart()
+    assert not world.manager.lost
+
+
 def test_many_deleted_logs_are_removed_a_few_at_a_time() -> None:
     """Deleting a thousand at once would block the node long enough for the others to elect another controller."""
     world = LogWorld(attrs.evolve(SMALL, file_delete_delay_ms=100))

@@ -87,7 +87,7 @@ class PosixFile:
             if written != wanted:
                 _write_fully(descriptor, memoryview(b"".join(buffers))[written:], self._size_bytes + written)
             # A write to a deleted file succeeds. Some network file systems report no links for a file that exists.
-            if not os.fstat(descriptor).st_nlink and not os.path.exists(self._disk.absolute(self._path)):
+            if not os.fstat(descriptor).st_nlink and not self._is_at_its_path(descriptor):
                 raise FileNotFoundError(errno.ENOENT, "the file was deleted")
         except OSError as error:
             self._has_partial_append = True
@@ -137,6 +137,11 @@ class PosixFile:
     def renamed(self, new_path: str) -> None:
         """Records the new path after a rename. An open descriptor stays valid."""
         self._path = new_path
+
+    def _is_at_its_path(self, descriptor: int) -> bool:
+        """Returns whether the path still names the open file, and not a copy that has replaced it."""
+        absolute = self._disk.absolute(self._path)
+        return os.path.exists(absolute) and os.path.samestat(os.stat(absolute), os.fstat(descriptor))
 
     def _reopen(self) -> int:
         self._disk.raise_if_failed(self._path)

@@ -156,6 +156,18 @@ def test_operations_on_missing_paths(disk: PosixDisk) -> None:
     assert not disk.exists("missing")
 
 
+@pytest.mark.parametrize("is_replaced", [False, True])
+def test_append_fails_if_another_program_has_deleted_the_file(disk: PosixDisk, tmp_path: Path, is_replaced: bool) -> None:
+    file = disk.open("log", create=True)
+    file.append([b"first"])
+    (tmp_path / "log").unlink()
+    if is_replaced:
+        (tmp_path / "log").write_bytes(b"first")
+    with pytest.raises(DiskError, match="deleted"):
+        file.append([b"second"])
+    file.close()
+
+
 def test_directories_are_made_listed_and_deleted(disk: PosixDisk) -> None:
     disk.make_dir("a/b/c")
     disk.make_dir("a/b/c")

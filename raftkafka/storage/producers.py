@@ -238,7 +238,7 @@ class ProducerStates:
 
     def end_transaction(self, producer_id: int, marker_offset: int) -> None:
         """Ends the open transaction of a producer, if it has one."""
-        self.last_change_offset = marker_offset
+        self.last_change_offset = max(self.last_change_offset, marker_offset)
         entry = self._entries.get(producer_id)
         if entry is not None and entry.transaction_first_offset != NO_OFFSET:
             self._ongoing.pop(entry.transaction_first_offset, None)

@@ -142,3 +142,7 @@ def test_abort_entry_of_an_interrupted_truncation_is_dropped() -> None:
 def test_transaction_index_that_a_recovery_has_rewritten_survives_a_power_failure() -> None:
     """In this seed a recovered log ends at its recovery point and rolls there. The power fails again before the next flush."""
     SEARCHES["log"].run(29262316, NO_RULES)
+
+
+def test_recovery_from_the_oldest_snapshot_reopens_no_deleted_transaction() -> None:
+    SEARCHES["log"].run(903186278, NO_RULES)

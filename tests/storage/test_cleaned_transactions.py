@@ -6,6 +6,7 @@ import attrs
 
 from raftkafka.base.rules import NO_RULES
 from raftkafka.base.scheduler import run_to_completion
+from raftkafka.storage import producer_snapshots
 from raftkafka.storage.cleaner.plan import plan_cleaning
 from raftkafka.storage.cleaner.round import CleaningRound
 from raftkafka.storage.record_batch import ControlType
@@ -41,6 +42,23 @@ def test_scan_does_not_reopen_a_transaction_whose_records_and_marker_are_gone() 
     assert not any(header.is_control and header.record_count for header in world.headers())
     world.log.found_damage("a test has requested a scan")
     run_to_completion(world.manager.examining(world.log))
+    assert world.log.producers.open_transactions() == []
+
+
+def test_replay_from_the_oldest_snapshot_does_not_reopen_a_deleted_transaction() -> None:
+    world = CompactWorld(attrs.evolve(SMALL, delete_retention_ms=0))
+    world.append((b"key", b"value"), producer_id=7, base_sequence=0, is_transactional=True)
+    world.log.roll()
+    world.end_transaction(ControlType.COMMIT, 7)
+    world.append((b"newer", b"value"), producer_id=7, producer_epoch=1, base_sequence=0)
+    world.log.advance_log_start(1)
+    world.log.retention(world.wall_ms, world.log.log_end_offset)
+    for _ in range(3):
+        world.append((b"newer", b"value"))
+        world.clean()
+    assert not any(header.producer_id == 7 and header.record_count for header in world.headers())
+    producer_snapshots.delete_after(world.disk, world.log.directory, 1)
+    world.log.reload_producers()
     assert world.log.producers.open_transactions() == []
 
 

@@ -38,7 +38,7 @@ def end_deleted_transactions(segments: SegmentList, producers: ProducerStates, l
     for producer_id, first_offset in open_transactions:
         entry = producers.get(producer_id)
         if entry is not None and max([first_offset, *(batch.last_offset for batch in entry.batches)]) < end_offset:
-            producers.end_transaction(producer_id, max(end_offset - 1, producers.last_change_offset))
+            producers.end_transaction(producer_id, end_offset - 1)
 
 
 def uncommitted_transactions(aborts: Sequence[AbortedTransaction], producers: ProducerStates) -> list[tuple[int, int]]:

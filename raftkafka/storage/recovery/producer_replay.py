@@ -62,11 +62,12 @@ def end_compacted_transactions(segments: SegmentList, producers: ProducerStates)
     """Ends the open transactions of which the cleaner has left no record.
 
     It removes only the records of finished transactions, and later their markers. A replay opens such a transaction again if it begins at
-    an old snapshot, or if the log has lost its end. No marker would ever end it.
+    an old snapshot, or if the log has lost its end. No marker would ever end it. An open transaction whose records were all deleted looks
+    the same, and its outcome no longer matters.
     """
     for producer_id, first_offset in producers.open_transactions():
-        if first_offset >= segments[0].base_offset and not _may_have_records(segments, producer_id, first_offset):
-            producers.end_transaction(producer_id, max(first_offset, producers.last_change_offset))
+        if not _may_have_records(segments, producer_id, first_offset):
+            producers.end_transaction(producer_id, first_offset)
 
 
 def _may_have_records(segments: SegmentList, producer_id: int, start_offset: int) -> bool:

@@ -12,7 +12,7 @@ from raftkafka.base.errors import ApiError
 from raftkafka.base.ids import NO_DIRECTORY_ID, DirectoryId, PartitionKey, TopicId
 from raftkafka.server.disk import PosixDisk
 from raftkafka.storage.bounds_file import BOUNDS_FILE, MIN_ROWS, BoundsFile, LogBounds, LogState, RecordedLog, read_bounds
-from raftkafka.storage.checkpoints import LOG_START_OFFSET_FILE
+from raftkafka.storage.checkpoints import HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE
 from raftkafka.storage.directories.log_directory import LISTING_ALL_LOGS
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.record_batch import HEADER_SIZE
@@ -165,6 +165,20 @@ def test_log_is_incomplete_if_its_assigned_directory_is_gone(directory_id: Direc
     key = PartitionKey(TopicId(b"on the dead disk"), 0)
     world.manager.create(key, "other", SMALL, 0, directory_id=directory_id, is_new=False)
     assert (key in world.manager.verification.incomplete) == is_incomplete
+
+
+@pytest.mark.parametrize("checkpoint", ["intact", "empty", "missing"])
+def test_clean_shutdown_proves_a_log_complete_only_with_a_record_of_its_end(checkpoint: str) -> None:
+    world = filled()
+    world.manager.verification.reported()
+    world.shut_down_cleanly()
+    world.disk.remove_externally(f"data/{BOUNDS_FILE}")
+    if checkpoint == "empty":
+        world.disk.shorten_externally(f"data/{HIGH_WATERMARK_FILE}", 0)
+    elif checkpoint == "missing":
+        world.disk.remove_externally(f"data/{HIGH_WATERMARK_FILE}")
+    world.restart()
+    assert (KEY in world.manager.verification.incomplete) == (checkpoint != "intact")
 
 
 def test_log_is_incomplete_after_a_start_that_could_not_record_its_bounds() -> None:

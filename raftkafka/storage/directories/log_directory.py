@@ -103,6 +103,10 @@ class LogDirectory:
         self.log_start_offsets = yield from self._loading_offsets(disk, LOG_START_OFFSET_FILE, observe)
         self.clean_end_offsets = yield from self._loading_offsets(disk, CLEANER_OFFSET_FILE, observe)
 
+    def has_lost(self, name: str) -> bool:
+        """Returns whether a checkpoint file was missing or corrupt at startup."""
+        return name in self.missing_checkpoints or name in self.corrupt_checkpoints
+
     def may_claim_more(self, place: TopicPartition, recovery_point: int) -> bool:
         """Returns whether the checkpoint on disk may have a higher recovery point than this for the partition."""
         return any(checkpoint.get(place, -1) > recovery_point for checkpoint in self._possible_on_disk)

@@ -8,7 +8,7 @@ leader would drop them together with all later ones, whereas this replica would 
 | previous process | a log must reach |
 | --- | --- |
 | left a current `log-bounds` file | its recorded bounds |
-| shut down gracefully without that file, as releases up to 0.4.0 do | its checkpointed high watermark |
+| shut down gracefully without that file, as releases up to 0.4.0 do | its checkpointed high watermark; without that, nothing proves it |
 | was killed without that file, or could not write it | nothing proves the log complete |
 | ended with a reboot | its checkpointed recovery point; the broker has left every ISR and ELR anyway |
 | was running when its files were copied | only its start, because the files are from different moments; the controller trusts no copy |
@@ -38,7 +38,7 @@ from raftkafka.storage.bounds_file import (
     encode_bounds,
     read_bounds,
 )
-from raftkafka.storage.checkpoints import LOG_START_OFFSET_FILE, RECOVERY_POINT_FILE
+from raftkafka.storage.checkpoints import HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE, RECOVERY_POINT_FILE
 from raftkafka.storage.directories.log_directory import LogDirectory
 from raftkafka.storage.directories.placement import LogPlacement
 from raftkafka.storage.partition_log import PartitionLog
@@ -112,8 +112,7 @@ class LogVerification:
             return
         has_deleted_records = bounds.first_file_offset < bounds.start_offset
         has_checksum = directory in self._previous and self._previous[directory].has_checksum
-        is_checkpoint_lost = LOG_START_OFFSET_FILE in directory.corrupt_checkpoints | directory.missing_checkpoints
-        is_more_reliable = (directory.clean and has_checksum) or is_checkpoint_lost
+        is_more_reliable = (directory.clean and has_checksum) or directory.has_lost(LOG_START_OFFSET_FILE)
         if bounds.start_offset < directory.log_start_offsets.get(place, 0) or (has_deleted_records and is_more_reliable):
             directory.log_start_offsets[place] = bounds.start_offset
 
@@ -268,7 +267,7 @@ class LogVerification:
         if self._current(directory) is not None:  # A process that is killed while it creates a log leaves it empty and without a row.
             return f"{BOUNDS_FILE} does not list the log" if log.log_end_offset else None
         if directory.clean:
-            return None
+            return f"neither {BOUNDS_FILE} nor {HIGH_WATERMARK_FILE} is readable" if directory.has_lost(HIGH_WATERMARK_FILE) else None
         if self.was_killed:
             return f"the previous process was killed and left no {BOUNDS_FILE} file"
         return f"the previous process could not write {BOUNDS_FILE}" if directory in self._unrecorded else None

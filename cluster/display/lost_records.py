@@ -171,6 +171,11 @@ def _loss(partition: PartitionView, view: ClusterView, logs: Logs) -> str:
         return f"any record that node {winner} lacks."
     end_offset = reports[winner].end_offset
     elected = f"Node {winner} would lead."
+    if (best := best_logs(reports)) and winner not in best:  # Like Apache Kafka, the election takes the first live replica.
+        elected = (
+            f"Node {winner} would lead, although the log on node {best[0]} is better, and ends at offset {reports[best[0]].end_offset}. "
+            f"To elect node {best[0]}, reassign the partition to running nodes before the election, and name node {best[0]} first."
+        )
     if first_offsets := _open_transactions(partition, view, logs):
         elected += f" Transactions would be open from {_noun(len(first_offsets))} {listed(list(map(str, first_offsets)))}."
     if awaits_consent(partition, view, logs):

@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import shutil
 import subprocess
+import sys
 from collections.abc import Callable
 from pathlib import Path
 
@@ -232,6 +233,26 @@ def test_operator_chooses_between_diverging_logs_if_neither_is_known_to_be_commi
     run_advised_election(cluster, loss=f"Node {older} would lead.")
     cluster.start(newer)
     assert consume(cluster, "t", 31) == [*VALUES[:30], b"older"]
+
+
+def test_status_names_a_better_log_than_that_of_the_first_replica(own_cluster: Start, tmp_path: Path) -> None:
+    cluster = own_cluster()
+    cluster.create_topic("t", replicas=3, config={"min.insync.replicas": "1"})
+    first, second, last = cluster.partition_view("t").replicas
+    for node_id, values in ((first, VALUES[:30]), (second, VALUES[30:])):
+        produce(cluster, "t", values)
+        cluster.stop(node_id)
+    cluster.stop(last)
+    cluster.start(first, second)
+    advice = f"Node {first} would lead, although the log on node {second} is better, and ends at offset 100."
+    text = wait_until(lambda: text if "would lead" in (text := status_of(cluster.layout).text) else None, what="the status")
+    assert advice in text
+    plan = tmp_path / "plan.json"
+    plan.write_text(json.dumps({"version": 1, "partitions": [{"topic": "t", "partition": 0, "replicas": [second, first]}]}))
+    reassign = ["reassign-partitions", "--bootstrap-server", cluster.bootstrap, "--reassignment-json-file", str(plan), "--execute"]
+    subprocess.run([sys.executable, "-m", "raftkafka.cli.main", *reassign], check=True, timeout=TIMEOUT_S)
+    run_advised_election(cluster, loss=f"Node {second} would lead.")
+    assert consume(cluster, "t", len(VALUES)) == VALUES
 
 
 def test_status_says_what_an_election_without_a_stopped_replica_would_lose(own_cluster: Start) -> None:

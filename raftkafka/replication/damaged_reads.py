@@ -68,8 +68,8 @@ def read_for_consumer(
 def read_for_coordinator(replicas: Replicas, partition: Partition, offset: int, *, max_bytes: int) -> LogRead:
     """Like `read_for_consumer`, but also waits for an intact replica that is down. Lost coordinator state would affect other partitions."""
     log = partition.log
-    if _intact_replicas(replicas, partition):
-        return log.read(offset, max_bytes=max_bytes)
+    if _intact_replicas(replicas, partition) or not log.damage.is_damaged:
+        return log.read_verified(offset, max_bytes=max_bytes)
     return read_for_consumer(replicas, partition, offset, end_offset=log.log_end_offset, max_bytes=max_bytes)
 
 

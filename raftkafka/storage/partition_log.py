@@ -55,6 +55,7 @@ from raftkafka.storage.record_batch import (
     patch_offset_and_epoch,
     read_end_transaction_marker,
     read_header,
+    validate,
 )
 from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
 from raftkafka.storage.recovery.checkpoint import RecoveryCheckpoint
@@ -464,6 +465,16 @@ class PartitionLog:
         if not data:
             return LogRead((), 0, start_offset)
         return LogRead((data,), len(data), next_offset)
+
+    def read_verified(self, start_offset: int, *, max_bytes: int) -> LogRead:
+        """Like `read`, but also verifies the batches that this process has written, for a reader that cannot get past a corrupt one."""
+        read = self.read(start_offset, max_bytes=max_bytes)
+        with _DamagedOnFailure(self):
+            for buffer in read.records:
+                position = 0
+                while position < len(buffer):
+                    position += validate(buffer, position).size_bytes
+        return read
 
     def read_empty(self, hole: Hole, start_offset: int, *, end_offset: int) -> LogRead:
         """Returns batches without records, with which a reader passes a hole."""

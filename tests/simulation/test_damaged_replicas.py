@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from raftkafka.base.errors import ApiError
 from raftkafka.base.ids import NO_NODE
 from raftkafka.base.rules import BROKEN_RULES_KEY, Rule
 from tests.simulation.damaged_cluster import DAMAGES, NODES, VALUES, DamagedCluster
@@ -190,6 +191,15 @@ def test_removing_the_directory_repairs_a_corrupt_record_that_no_read_has_found(
     cluster.start(1)
     cluster.wait_until_healthy()
     assert cluster.values(1) == VALUES
+
+
+def test_leader_gives_way_if_a_coordinator_reads_a_corrupt_batch_that_this_process_has_written() -> None:
+    cluster = DamagedCluster()
+    DAMAGES["record corrupt"](cluster.machine(1).disk)
+    with pytest.raises(ApiError, match="wrong checksum"):
+        cluster.components(1).replicas.read_local(cluster.key, 0, 1 << 20)
+    cluster.wait(lambda: cluster.partition.leader != 1)
+    assert_recovers(cluster)
 
 
 def test_leader_finds_the_corrupt_record_that_a_follower_keeps_rejecting() -> None:

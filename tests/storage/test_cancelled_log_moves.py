@@ -170,3 +170,13 @@ def test_moved_log_stays_unconfirmed() -> None:
     world.log.damage.is_unconfirmed = True
     finish_move(world)
     assert world.where == target and world.log.damage.is_unconfirmed
+
+
+def test_move_reports_a_corrupt_batch_that_this_process_has_written() -> None:
+    world, _, _ = moving()
+    world.append()
+    path = world.log.segments.active.log_path
+    world.disk.flip_bit(path, len(world.disk.read_file(path)) - 2)
+    for now_ms in range(50):
+        world.manager.tick(now_ms, now_ms)
+    assert world.log.damage.is_in_doubt

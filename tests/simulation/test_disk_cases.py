@@ -90,6 +90,7 @@ def test_seed_with_a_sequel_passes(seed: int) -> None:
         pytest.param(153381516, id="a reassignment removes the last copy of records that were given up"),
         pytest.param(153381896, id="a corrupt producer id opens a transaction on a later leader"),
         pytest.param(403095131, id="a lost end comes back after its abort markers were written again"),
+        pytest.param(412290730, id="a backup replaces a corrupt segment of the running leader"),
     ],
 )
 def test_seed_that_once_failed(seed: int) -> None:

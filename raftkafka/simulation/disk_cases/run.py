@@ -128,7 +128,8 @@ class CaseRun:
         while topics := self.bring_up():
             if len(self.consents) >= MAX_CONSENTS:
                 raise Violation(f"{topics[0]}-0 still waits for the operator, who has consented", invariant=RECOVERY_WORKS)
-            self._consent(topics[0])
+            if not self._restart_leader_with_unopened_files():
+                self._consent(topics[0])
 
     def check(self) -> None:
         """Checks what the recovered cluster serves at first, after the producers have continued, and after a restart."""
@@ -330,6 +331,18 @@ class CaseRun:
             self.ledger.accept_loss(logs[leader], after_damage=after_damage[leader], end_offset=end_offset)
         else:
             self.ledger.forget_open_transactions()
+
+    def _restart_leader_with_unopened_files(self) -> bool:
+        """Restarts a leader that still reads a replaced file, and so lacks batches that its files have. Returns whether it did."""
+        leader = self._wire.find_leader(TOPIC)
+        if leader is None or leader not in self._running_with_damage:
+            return False
+        log = self._leader_log()
+        if log.ids.isdisjoint(self.ledger.missing(self.read(reads_committed=False, patience_ms=GLANCE_MS).batches, log)):
+            return False
+        self._running_with_damage.remove(leader)
+        self._operator.restart(leader)
+        return True
 
     def _restart_if_damage_is_unnoticed(self) -> None:
         """Restarts the nodes that were damaged while they ran, if a consumer does not get everything.

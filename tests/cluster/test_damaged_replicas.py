@@ -245,8 +245,7 @@ def test_status_names_a_better_log_than_that_of_the_first_replica(own_cluster: S
     cluster.stop(last)
     cluster.start(first, second)
     advice = f"Node {first} would lead, although the log on node {second} is better, and ends at offset 100."
-    text = wait_until(lambda: text if "would lead" in (text := status_of(cluster.layout).text) else None, what="the status")
-    assert advice in text
+    wait_until(lambda: advice in status_of(cluster.layout).text, what=f"a status with {advice!r}")
     plan = tmp_path / "plan.json"
     plan.write_text(json.dumps({"version": 1, "partitions": [{"topic": "t", "partition": 0, "replicas": [second, first]}]}))
     reassign = ["reassign-partitions", "--bootstrap-server", cluster.bootstrap, "--reassignment-json-file", str(plan), "--execute"]

@@ -121,6 +121,11 @@ def test_entries_after_an_installed_snapshot_still_count_as_durable() -> None:
     SEARCHES["raft"].run(21441056, NO_RULES)
 
 
+def test_removed_leader_may_transfer_its_leadership_before_it_resigns() -> None:
+    """In this seed the target of the transfer is not the successor that the leader would have named at its resignation."""
+    SEARCHES["raft"].run(166871844, NO_RULES)
+
+
 def test_follower_may_keep_diverging_records_at_offsets_that_the_leader_has_deleted() -> None:
     """In this seed a follower joins the ISR after an unclean election, one response before it learns the leader's log start offset."""
     SEARCHES["replication"].run(699487857, NO_RULES)

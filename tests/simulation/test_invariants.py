@@ -600,9 +600,9 @@ def test_vote_after_a_later_leaders_transfer_does_not_violate_leader_stickiness(
     an election for epoch 3.
     """
     heard, voted = voter(N2, role=follower(contact_ms=800)), voter(N2, epoch=3, voted_for=N3)
-    raft.no_votes_while_a_leader_lives(heard, voted, 900, 600, with_(quorum(), transfers={2: N3}))
+    raft.no_votes_while_a_leader_lives(heard, voted, 900, 600, with_(quorum(), transfers={(2, N3)}))
     with pytest.raises(Violation):
-        raft.no_votes_while_a_leader_lives(heard, voted, 900, 600, with_(quorum(), transfers={1: N3}))
+        raft.no_votes_while_a_leader_lives(heard, voted, 900, 600, with_(quorum(), transfers={(1, N3)}))
 
 
 @pytest.mark.parametrize(("is_scanning_logs", "fenced"), [(True, True), (True, False), (False, True)])

@@ -254,8 +254,8 @@ class RaftMemory:
     durable_votes: dict[Disk, tuple[int, NodeId | None]] = attrs.field(factory=dict)
     damaged: dict[NodeId, None] = attrs.field(factory=dict)
     """The nodes whose Raft files a fault has damaged, until they have recovered."""
-    transfers: dict[int, NodeId] = attrs.field(factory=dict)
-    """The target of each leadership transfer, by the epoch of the leader that started it."""
+    transfers: set[tuple[int, NodeId]] = attrs.field(factory=set)
+    """The leader's epoch and the target of each leadership transfer. A leader can name several targets in its epoch."""
 
     def committed_before(self, epoch: int) -> int:
         """Returns the end offset committed in earlier epochs. A leader that learns of its election late need not have later commits."""

@@ -286,7 +286,7 @@ def no_votes_while_a_leader_lives(before: RaftView, view: RaftView, now_ms: int,
     if not isinstance(role, Follower) or view.voted_for is None or (view.epoch, view.voted_for) == (before.epoch, before.voted_for):
         return None
     silent_ms = now_ms - role.contact_ms
-    if role.leader_lost or silent_ms >= patience_ms or memory.transfers.get(view.epoch - 1) == view.voted_for:
+    if role.leader_lost or silent_ms >= patience_ms or (view.epoch - 1, view.voted_for) in memory.transfers:
         return None
     text = phrase("violations.voted-despite-leader", who=view.node_id, other=view.voted_for, leader=role.leader_id, silent_ms=silent_ms)
     return Breach(text, str(before), str(view))
@@ -305,7 +305,7 @@ def pre_vote(before: RaftView, view: RaftView, memory: RaftMemory) -> Breach | N
     opened = view.epoch > before.epoch and view.voted_for == view.node_id
     if not opened or isinstance(before.role, Prospective) or len(view.voters) == 1:
         return None
-    if memory.transfers.get(before.epoch) == view.node_id:
+    if (before.epoch, view.node_id) in memory.transfers:
         return None
     return Breach(phrase("violations.no-pre-vote", who=view.node_id, epoch=view.epoch), str(before), str(view))
 

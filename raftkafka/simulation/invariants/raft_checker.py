@@ -237,13 +237,14 @@ class RaftChecker:
 
     def _note_transfer(self, role: Leader, epoch: int) -> None:
         if role.transfer is not None and role.transfer.timeout_now_sent:
-            self._memory.transfers[epoch] = role.transfer.target
+            self._memory.transfers.add((epoch, role.transfer.target))
 
     def _note_successor(self, role: Leader, epoch: int) -> None:
         """Records the successor of a leader that resigns after its removal: the most up-to-date voter (thesis 4.2.2)."""
         able = [replica for replica in role.replicas.values() if replica.is_voter]
         if able:
-            self._memory.transfers[epoch] = max(able, key=lambda each: (each.match_offset, each.contact_ms, -each.node_id)).node_id
+            successor = max(able, key=lambda each: (each.match_offset, each.contact_ms, -each.node_id))
+            self._memory.transfers.add((epoch, successor.node_id))
 
     def _check_votes(self, role: Candidate, view: RaftView) -> None:
         directory_of = dict(view.voters)

@@ -53,6 +53,8 @@ class Batch:
     done: Promise[Delivery] = attrs.field(factory=Promise)
     state: BatchState = BatchState.NEW
     payload: bytes = b""
+    previous_payload: bytes = b""
+    """The payload of the batch with the preceding sequence numbers, if there is one."""
     number: int = 0
     """The number of batches that its queue sent before this one."""
     sequence: int = -1

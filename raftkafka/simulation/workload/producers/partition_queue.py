@@ -96,6 +96,8 @@ class PartitionQueue:
     _new: deque[Batch] = attrs.field(factory=deque)
     _in_flight: list[Batch] = attrs.field(factory=list)
     _sent_count: int = 0
+    _last_payload: bytes = b""
+    """The payload of the newest batch of this incarnation."""
     _next_sequence: int = 0
     _last_acknowledged: int = -1
     """The highest sequence of this incarnation that was acknowledged."""
@@ -144,6 +146,7 @@ class PartitionQueue:
 
     def _reset_sequence(self) -> None:
         self._next_sequence = 0
+        self._last_payload = b""
         self._last_acknowledged = -1
         self._is_rewound = False
 
@@ -226,6 +229,7 @@ class PartitionQueue:
             compression=style.compression,
             padding_bytes=style.padding_bytes,
         )
+        batch.previous_payload, self._last_payload = self._last_payload, payload
         recording = self._recording
         max_timestamp = max(recording.unusual_timestamps.get(value, timestamp_ms) for value in batch.values)
         recording.sent_bytes[identity_of(memoryview(payload), 0, len(payload))] = SentBytes(batch.values, max_timestamp)
@@ -312,8 +316,9 @@ class PartitionQueue:
     def _may_be_out_of_order(self, batch: Batch) -> bool:
         """Returns whether a leader may reject the sequence number of the first unacknowledged batch, as Apache Kafka would too."""
         # A leader without state for a producer accepts any first sequence number, because retention may have deleted the earlier batches.
-        # So if the very first batch went to a deposed leader and the second to its successor, the first is correctly rejected.
-        is_overtaken = batch.sequence == 0 <= self._last_acknowledged
+        # So if one batch went to a deposed leader, and the next to a successor without such state, the first is correctly rejected.
+        may_be_unknown = not batch.previous_payload or self._recording.is_batch_deleted(self._topic_partition, batch.previous_payload)
+        is_overtaken = may_be_unknown and batch.sequence <= self._last_acknowledged
         # A leader that restarted its log as a follower appends a retry again, and then expects a batch that is already acknowledged.
         # The history checker decides whether a log restart explains that duplicate.
         if is_overtaken or self._is_rewound:

@@ -69,6 +69,11 @@ OVERLOADS = (
         "Every log rolls several times a second, which needs more fsyncs than the disk can do, and flush.messages makes each "
         "acknowledgement wait for them. Apache Kafka too syncs every unflushed segment and its indexes before such an append returns.",
     ),
+    Overload(
+        (("slow-disks",), ("frequent-fsyncs",), ("small-configs",)),
+        "Checkpoints every 300 ms take half of the disk's time, and flush.messages needs the rest. The acknowledgements then come too late "
+        "for an impatient client. This is partly a weakness of the broker, which does the fsyncs of its logs and checkpoints in order.",
+    ),
 )
 
 REQUIREMENTS: Mapping[str, tuple[str, str]] = {

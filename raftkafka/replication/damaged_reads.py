@@ -69,7 +69,7 @@ def read_for_coordinator(replicas: Replicas, partition: Partition, offset: int, 
     """Like `read_for_consumer`, but also waits for an intact replica that is down. Lost coordinator state would affect other partitions."""
     log = partition.log
     if _intact_replicas(replicas, partition) or not log.damage.is_damaged:
-        return log.read_verified(offset, max_bytes=max_bytes)
+        return log.read(offset, max_bytes=max_bytes, verify_all=True)
     return read_for_consumer(replicas, partition, offset, end_offset=log.log_end_offset, max_bytes=max_bytes)
 
 

@@ -55,7 +55,6 @@ from raftkafka.storage.record_batch import (
     patch_offset_and_epoch,
     read_end_transaction_marker,
     read_header,
-    validate,
 )
 from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
 from raftkafka.storage.recovery.checkpoint import RecoveryCheckpoint
@@ -428,13 +427,16 @@ class PartitionLog:
 
     # Reading.
 
-    def read(self, start_offset: int, *, max_bytes: int, end_offset: int | None = None, at_least_one_batch: bool = True) -> LogRead:
+    def read(
+        self, start_offset: int, *, max_bytes: int, end_offset: int | None = None, at_least_one_batch: bool = True, verify_all: bool = False
+    ) -> LogRead:
         """Reads complete batches, from the one that contains `start_offset` up to but excluding the one that contains `end_offset`.
 
         Returns at most `max_bytes`, or one larger batch if `at_least_one_batch` is set. All batches come from one segment, and the caller
         continues at `next_offset`. Raises OFFSET_OUT_OF_RANGE if `start_offset` is outside the log.
 
         A read ends before a hole. In a hole it raises KAFKA_STORAGE_ERROR, unless an operator has accepted the loss of those records.
+        `verify_all` also verifies the batches that this process has written, for a reader that cannot get past a corrupt one.
         """
         if not self.log_start_offset <= start_offset <= self.log_end_offset:
             raise ApiError(
@@ -457,7 +459,7 @@ class PartitionLog:
                 return self.read_empty(hole, start_offset, end_offset=end)
         try:
             data, next_offset = segment.read(
-                start_offset, self.epochs, end_offset=end, max_bytes=max_bytes, at_least_one_batch=at_least_one_batch
+                start_offset, self.epochs, end_offset=end, max_bytes=max_bytes, at_least_one_batch=at_least_one_batch, verify_all=verify_all
             )
         except (DiskError, CorruptRecord):  # Entering the context only here saves three calls per fetch.
             with _DamagedOnFailure(self):
@@ -465,16 +467,6 @@ class PartitionLog:
         if not data:
             return LogRead((), 0, start_offset)
         return LogRead((data,), len(data), next_offset)
-
-    def read_verified(self, start_offset: int, *, max_bytes: int) -> LogRead:
-        """Like `read`, but also verifies the batches that this process has written, for a reader that cannot get past a corrupt one."""
-        read = self.read(start_offset, max_bytes=max_bytes)
-        with _DamagedOnFailure(self):
-            for buffer in read.records:
-                position = 0
-                while position < len(buffer):
-                    position += validate(buffer, position).size_bytes
-        return read
 
     def read_empty(self, hole: Hole, start_offset: int, *, end_offset: int) -> LogRead:
         """Returns batches without records, with which a reader passes a hole."""

@@ -5,8 +5,8 @@ Invariants
 - The file is created at the first append and opened on first use, so an idle partition needs neither a file nor a descriptor.
 - `_boundaries` caches the file positions of the batch boundaries of recent appends and reads, by offset. So a sequential reader needs only
   one dictionary lookup and one read.
-- A read verifies the checksums of the batches that this process has neither written nor scanned. It checks only that the others
-  are present and begin with a header.
+- A read verifies the checksums of the batches that this process has neither written nor scanned. Without `verify_all`, it checks only
+  that the others are present and begin with a header.
 
 Sources: Apache Kafka's file formats.
 """
@@ -170,7 +170,7 @@ class LogSegment:
         self._remember(last_offset + 1, position)
 
     def read(
-        self, start_offset: int, epochs: LeaderEpochCache, *, end_offset: int, max_bytes: int, at_least_one_batch: bool
+        self, start_offset: int, epochs: LeaderEpochCache, *, end_offset: int, max_bytes: int, at_least_one_batch: bool, verify_all: bool
     ) -> SegmentRead:
         """Reads batches from the one that contains (or follows) `start_offset` up to but excluding the one that contains `end_offset`."""
         position, base_offset = self._locate(start_offset)
@@ -193,8 +193,8 @@ class LogSegment:
         if data:
             if len(data) < HEADER_SIZE or data[_MAGIC_POSITION] != MAGIC:
                 raise CorruptRecord(f"{self.log_path}: no batch at position {position}")
-            if position < self._unverified_end:
-                self._verify_loaded(data, position, epochs, start_offset=base_offset)
+            if verify_all or (position < self._unverified_end and position + len(data) > self._unverified_start):
+                self._verify_batches(data, position, epochs, start_offset=base_offset)
             self._remember(next_offset, position + len(data))
         return SegmentRead(data, next_offset)
 
@@ -554,14 +554,12 @@ class LogSegment:
             raise CorruptRecord(f"{self.log_path}: the file ends within the batch at position {position}")
         return batch, header.next_offset
 
-    def _verify_loaded(self, data: Buffer, position: int, epochs: LeaderEpochCache, *, start_offset: int) -> None:
+    def _verify_batches(self, data: Buffer, position: int, epochs: LeaderEpochCache, *, start_offset: int) -> None:
         """Raises `CorruptRecord` unless the batches that were read at `position` are intact.
 
         No checksum covers their offsets and epochs. They must be in order between `start_offset` and the next batch, and match `epochs`.
         """
         end = position + len(data)
-        if end <= self._unverified_start:
-            return
         next_offset = self._header_at(end).base_offset if end < self.size_bytes else self.next_offset
         inside, end_offset = 0, start_offset
         try:
@@ -574,7 +572,7 @@ class LogSegment:
                 inside, end_offset = inside + header.size_bytes, header.next_offset
         except CorruptRecord as error:
             raise CorruptRecord(f"{self.log_path} at position {position + inside}: {error}") from None
-        if position <= self._unverified_start:
+        if position <= self._unverified_start < end:
             self._unverified_start = min(end, self._unverified_end)
 
     def _header_at(self, position: int) -> BatchHeader:

@@ -172,11 +172,13 @@ def test_moved_log_stays_unconfirmed() -> None:
     assert world.where == target and world.log.damage.is_unconfirmed
 
 
-def test_move_reports_a_corrupt_batch_that_this_process_has_written() -> None:
+@pytest.mark.parametrize("position", [1, 13, 62], ids=["base offset", "leader epoch", "record"])
+def test_move_reports_a_corrupt_batch_that_this_process_has_written(position: int) -> None:
     world, _, _ = moving()
     world.append()
-    path = world.log.segments.active.log_path
-    world.disk.flip_bit(path, len(world.disk.read_file(path)) - 2)
+    segment = world.log.segments.active
+    batch_position, _ = segment.find(world.log.log_end_offset - 1)
+    world.disk.flip_bit(segment.log_path, batch_position + position)
     for now_ms in range(50):
         world.manager.tick(now_ms, now_ms)
     assert world.log.damage.is_in_doubt

@@ -166,7 +166,7 @@ def _copy_chunk(move: LogMove) -> int:
     if copy.log_end_offset < log.log_start_offset and copy.log_end_offset < (first_offset := log.first_batch_offset()):
         copy.truncate_fully_and_start_at(first_offset, Reason.COPY)
     copy.truncate_to(max(copy.log_start_offset, matching_end_offset(log, copy)), Reason.COPY)
-    read = log.read_verified(max(copy.log_end_offset, log.log_start_offset), max_bytes=CHUNK_BYTES)
+    read = log.read(max(copy.log_end_offset, log.log_start_offset), max_bytes=CHUNK_BYTES, verify_all=True)
     for buffer in read.records:
         copy.append_as_follower(buffer)
     return read.size_bytes

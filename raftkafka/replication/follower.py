@@ -168,7 +168,7 @@ def _continue_refetch(replicas: Replicas, partition: Partition, refetch: Refetch
         return FetchAction.WAIT_FOR_METADATA
     disposal: Disposal = Reason.DAMAGE
     has_last_copy_of_corrupt_bytes = refetch.leader_lacks_hole and log.damage.may_hide_records
-    if has_last_copy_of_corrupt_bytes or (has_consent and (refetch.lacked_by_leader or is_compacted(log))):
+    if refetch.has_diverged or has_last_copy_of_corrupt_bytes or (has_consent and (refetch.lacked_by_leader or is_compacted(log))):
         disposal = log.new_stray_log("the log is damaged, and may have records that the leader lacks", replicas.outputs.append)
     partition.refetch = None
     _truncate(replicas, partition, refetch_offset(log), reason="damaged", disposal=disposal)

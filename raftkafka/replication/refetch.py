@@ -10,6 +10,8 @@ it as damaged, or it has not reported any progress in this epoch.
 
 from __future__ import annotations
 
+from bisect import bisect_left
+
 import attrs
 
 from raftkafka.base.disk import Buffer
@@ -32,6 +34,8 @@ class Refetch:
     """The offsets that the leader has not shown, although the follower can read a record among them."""
     leader_lacks_hole: bool = False
     """Whether the leader has shown neither a record nor a marker for some offset of the follower's holes."""
+    has_diverged: bool = False
+    """Whether the follower has other records than the leader at some offset, although their logs agree at its end."""
     awaits_consent: bool = False
     """Whether the leader has shown all that it has, and the follower keeps its log until an operator accepts the loss of the rest."""
 
@@ -64,6 +68,8 @@ class Refetch:
             if not has_records(header):
                 covers_hole = header.max_timestamp == NO_TIMESTAMP  # An empty batch of the cleaner keeps its timestamp.
                 self._skip_to(log, header.next_offset, is_expected=is_compacted(log) and not covers_hole, is_marker=header.is_control)
+            elif _has_other_batch(log, header):
+                self.has_diverged = True
             self.next_offset = max(self.next_offset, header.next_offset)
 
     def _skip_to(self, log: PartitionLog, offset: int, *, is_expected: bool, is_marker: bool = False) -> None:
@@ -96,6 +102,19 @@ def _can_read_records(log: PartitionLog, *, start_offset: int, end_offset: int) 
             return True
         offset = max(read.next_offset, offset + 1)
     return False
+
+
+def _has_other_batch(log: PartitionLog, header: BatchHeader) -> bool:
+    """Returns whether a log has a batch of another leader epoch at the offset of the leader's batch."""
+    offset, epoch = header.base_offset, header.partition_leader_epoch
+    hole = log.damage.hole_at(offset)
+    if hole is None:
+        return log.log_start_offset <= offset < log.log_end_offset and not log.epochs.agrees_with(epoch, offset)
+    index = bisect_left(hole.batches, offset, key=lambda each: each.last_offset)
+    if index == len(hole.batches) or hole.batches[index].base_offset > offset:
+        return False
+    own = hole.batches[index]
+    return own.partition_leader_epoch != epoch and own.crc != header.crc  # Either field alone may be the corrupt one.
 
 
 def has_records(header: BatchHeader) -> bool:

@@ -7,7 +7,8 @@ import pytest
 from raftkafka.base.errors import ApiError
 from raftkafka.base.ids import NO_NODE
 from raftkafka.base.rules import BROKEN_RULES_KEY, Rule
-from tests.simulation.damaged_cluster import DAMAGES, NODES, VALUES, DamagedCluster
+from raftkafka.storage.record_batch import Record, build_batch
+from tests.simulation.damaged_cluster import DAMAGES, NODES, VALUES, DamagedCluster, overwrite, replace, segment
 
 pytestmark = pytest.mark.slow
 
@@ -261,3 +262,35 @@ def test_without_reports_an_offline_leader_keeps_its_partition() -> None:
     DAMAGES["first segment zeroed"](cluster.machine(1).disk)
     assert not cluster.read_and_report(1)
     assert (cluster.partition.leader, cluster.partition.isr) == (1, NODES)
+
+
+@pytest.mark.parametrize("epochs", [[0, 0, 0, 0], [2, 1, 2, 2]], ids=["readable", "in a hole"])
+def test_repair_keeps_the_batches_of_another_history_as_a_stray_log(epochs: list[int]) -> None:
+    cluster = DamagedCluster()
+    cluster.move_leader(2)
+    cluster.move_leader(1)
+    for _ in range(2):
+        cluster.log(1).roll()
+        for value in VALUES[:4]:
+            cluster.produce(value)
+    cluster.stop([1])
+    restored = [
+        build_batch([Record(0, 1_000, None, b"other")], base_offset=offset, leader_epoch=epoch)
+        for offset, epoch in enumerate(epochs, start=len(VALUES))
+    ]
+    for damage in (replace(segment(3), b"".join(restored)), DAMAGES["middle segment removed"]):
+        damage(cluster.machine(1).disk)
+    cluster.start(1)
+    assert_recovers(cluster, [*VALUES, *VALUES[:4], *VALUES[:4]])
+    assert cluster.strays(1).count(b"other") == len(epochs)
+
+
+@pytest.mark.parametrize("position", [15, 17], ids=["leader epoch", "checksum"])
+def test_repair_keeps_no_copy_of_a_batch_with_one_corrupt_field(position: int) -> None:
+    cluster = DamagedCluster()
+    cluster.stop([1])
+    for damage in (overwrite(2, batch=1, position=position, data=b"\x07"), DAMAGES["middle segment removed"]):
+        damage(cluster.machine(1).disk)
+    cluster.start(1)
+    assert_recovers(cluster)
+    assert not cluster.strays(1)

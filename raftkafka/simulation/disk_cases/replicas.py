@@ -25,7 +25,7 @@ class Replicas:
         self.uncommitted: set[BatchId] = set()
         """The batches that only an isolated leader has appended. `read` omits them, so a diverged replica counts as a stale one."""
         self.buried_tail_offset: int | None = None
-        """The offset of the first of them, if the damage has put some into the middle of a log. A follower compares only its log's end."""
+        """The offset of the first of them, if the damage has mixed some with later batches. A follower compares only its log's end."""
         self._case = case
         self._topic_ids = topic_ids
         self._runtime = runtime
@@ -89,8 +89,10 @@ class Replicas:
         for node_id in self._case.node_ids if self.uncommitted else ():
             ids = read_log(self._runtime.files(node_id), TOPIC, self._topic_ids[TOPIC]).ids
             writes_past_them = node_id in self._damaged and self._runtime.is_running(node_id)
-            if ids & self.uncommitted and (max(ids) not in self.uncommitted or writes_past_them):
-                self.buried_tail_offset = min(self.uncommitted)[0]
+            tail_offset, _ = min(self.uncommitted)
+            has_later_history = any(base_offset >= tail_offset for base_offset, _ in ids - self.uncommitted)
+            if ids & self.uncommitted and (has_later_history or writes_past_them):
+                self.buried_tail_offset = tail_offset
         for node_id, log in after[TOPIC].items():
             if self._leaves_apparent_hole(node_id, before=before[TOPIC][node_id], after=log):
                 self._with_apparent_hole.add(node_id)

@@ -115,7 +115,7 @@ LIMITS: Mapping[str, str] = {
         "A broker finds a corrupt batch only when it reads it, so a reassignment can remove the last intact replica before that, in "
         "Apache Kafka too."
     ),
-    "The search `disks` expects the records at the offsets of an uncommitted tail that the damage has put into the middle of a log": (
+    "The search `disks` expects the records at the offsets of an uncommitted tail that the damage has mixed with later records": (
         "A follower compares only the end of its log with the leader's, in Apache Kafka too. It then serves that tail whenever it leads."
     ),
     "The search `disks` cuts the power during a reassignment, on a compacted topic or before a log diverges": (

@@ -49,13 +49,13 @@ def start(*node_ids: int) -> Start:
 
 
 @pytest.mark.parametrize(
-    "seed", [5, 7, 10, 18, 23, 127, 185, 312, 70692095, 70692134, 70692144, 277084895, 581050821, 603746283, 699487457]
+    "seed", [5, 7, 10, 18, 23, 127, 185, 312, 70692095, 70692134, 70692144, 277084895, 581050821, 603746283, 699487457, 951667850]
 )
 def test_seed_passes(seed: int) -> None:
     run_case(draw_outages(seed))
 
 
-@pytest.mark.parametrize("seed", [1179, 2951])
+@pytest.mark.parametrize("seed", [1179, 2951, 1000602, 1000786])
 def test_seed_with_a_sequel_passes(seed: int) -> None:
     assert draw_case(seed) != draw_outages(seed)
     run_seed(seed)
@@ -73,13 +73,13 @@ def test_seed_with_a_sequel_passes(seed: int) -> None:
         pytest.param(3470559, id="a transaction that is open again after a gap"),
         pytest.param(3470775, id="the list of accepted holes is lost"),
         pytest.param(951667757, id="a flipped bit that gives another topic id"),
-        pytest.param(951667850, id="a running cleaner writes a removed segment again"),
         pytest.param(951668229, id="a power failure, and a zeroed entry of a transaction index"),
         pytest.param(951668479, id="a consent sets restored segments with a hole aside"),
         pytest.param(951668507, id="a kill after a scan has corrected the leader epochs"),
         pytest.param(951668688, id="a power failure before the first checkpoint, and no topic id"),
         pytest.param(407831523, id="files that come back after a loss that no node could notice"),
         pytest.param(29262022, id="the copy of a longer log that has lost an abort marker at its end"),
+        pytest.param(851942319, id="a diverged segment after an acknowledged batch that has its offsets"),
         pytest.param(249108716, id="a log has lost uncommitted records of an older epoch"),
         pytest.param(249108788, id="a power failure, and a flipped bit in a transaction index"),
         pytest.param(485017707, id="all segments are removed, and come back after a start"),

@@ -201,6 +201,8 @@ class MoveLogs:
 @attrs.frozen(kw_only=True)
 class RestoreStrayLog:
     node_id: int
+    damages: tuple[Damage, ...] = ()
+    """These hit the restored files before the node starts. A log often becomes a stray log because it is damaged."""
 
     def __str__(self) -> str:
         return f"delete the topic while node {self.node_id} is down, and restore it from that node's stray log"
@@ -275,6 +277,7 @@ class Case:
     def witnesses(self) -> set[int]:
         """The nodes that must notice if their replica loses records, and make the partition wait. A single replica never waits."""
         assignments = [self.replicas, *(step.node_ids for step in self.steps if isinstance(step, Reassign))]
+        assignments += [(step.node_id,) for step in self.steps if isinstance(step, RestoreStrayLog) and step.damages]
         if self.has_power_failure or min(map(len, assignments)) == 1:
             return set()
         unaware = {step.node_id for step in self.steps if isinstance(step, Damage) and not step.place.is_in_partition}

@@ -95,9 +95,10 @@ def draw_case(seed: int) -> Case:
     case = draw_outages(seed)
     rng = random.Random(f"{seed}/sequel")
     has_fixed_places = not any(isinstance(step, Reassign | RestoreStrayLog) or step is Action.FILL_DISKS for step in case.steps)
-    if not (has_fixed_places and _is_within_topic(case)) or rng.random() < 0.6:
+    chance = rng.random()
+    if not (has_fixed_places and _is_within_topic(case)) or chance < 0.45:
         return case
-    sequel = rng.choice((_then_moved, _then_damaged_while_moving, _then_reassigned))
+    sequel = _then_restored if chance < 0.6 else rng.choice((_then_moved, _then_damaged_while_moving, _then_reassigned))
     return sequel(_case(case, [*case.steps, Action.RECOVER]), rng)
 
 
@@ -265,6 +266,14 @@ def _then_damaged_while_moving(case: Case, rng: random.Random) -> Case:
 def _then_reassigned(case: Case, rng: random.Random) -> Case:
     node_ids = rng.sample(case.node_ids, rng.randint(case.min_isr, min(3, case.node_count)))
     return _case(case, [*case.steps, Reassign(node_ids=tuple(node_ids))])
+
+
+def _then_restored(case: Case, rng: random.Random) -> Case:
+    """One replica becomes a stray log, and the only copy of its records. It may be damaged again before the operator restores it."""
+    node_id = rng.choice(case.replicas)
+    damages = _partition_damages(attrs.evolve(case, replicas=(node_id,)), rng) if rng.random() < 0.5 else []
+    restoration = RestoreStrayLog(node_id=node_id, damages=tuple(each for each in damages if each.operation not in _FROM_BACKUP))
+    return _case(case, [*case.steps, Write(batch_count=rng.choice((1, 5))), restoration])
 
 
 def _is_within_topic(case: Case) -> bool:

@@ -69,21 +69,20 @@ class Operator:
         self._runtime.stop([node_id], Shutdown.GRACEFUL)
         self._runtime.start([node_id])
 
-    def restore_stray_log(self, node_id: int) -> None:
-        """Deletes the topic while a node is down, and restores it as "Stray logs" in docs/operate/storage.md says."""
+    def adopt_stray_log(self, node_id: int) -> None:
+        """Deletes the topic while a node is down, and follows "Stray logs" in docs/operate/storage.md until that node must start."""
         self._runtime.stop([node_id], Shutdown.GRACEFUL)
+        older_stray_files = set(self._stray_files(node_id))
         self._admin.delete(TOPIC)
         self._runtime.start([node_id])
-        wait_until(self._runtime, lambda: self._stray_files(node_id))
+        wait_until(self._runtime, lambda: set(self._stray_files(node_id)) - older_stray_files)
         self._admin.create(TOPIC, [node_id])
         files = self._runtime.files(node_id)
         wait_until(self._runtime, lambda: files.below(f"{LOG_DIR}/{TOPIC}-0/partition.metadata"))
         self._runtime.stop([node_id], Shutdown.GRACEFUL)
-        for path in self._stray_files(node_id):
+        for path in sorted(set(self._stray_files(node_id)) - older_stray_files):
             if (name := path.rpartition("/")[2]) != "partition.metadata":
                 files.move(path, f"{LOG_DIR}/{TOPIC}-0/{name}")
-        self._runtime.start([node_id])
-        self._admin.reassign(self._admin.replicas)
 
     def _stray_files(self, node_id: int) -> list[str]:
         return [path for path in self._runtime.files(node_id).below(LOG_DIR) if "-stray/" in path]

@@ -188,11 +188,18 @@ class CaseRun:
             case MoveLogs():
                 self._admin.move_logs(step.directory)
             case RestoreStrayLog():
-                self._operator.restore_stray_log(step.node_id)
+                self._restore_stray_log(step)
             case Action():
                 self._act(step)
             case _:
                 assert_never(step)
+
+    def _restore_stray_log(self, step: RestoreStrayLog) -> None:
+        self._change_disks(lambda: self._operator.adopt_stray_log(step.node_id))
+        for damage in step.damages:
+            self._perform(damage)
+        self._runtime.start([step.node_id])
+        self._admin.reassign(self._admin.replicas)
 
     def _act(self, action: Action) -> None:
         match action:

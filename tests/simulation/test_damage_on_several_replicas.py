@@ -308,6 +308,22 @@ def test_follower_keeps_restored_segments_until_the_leader_deletes_records_again
     assert cluster.log(2).log_start_offset == 6
 
 
+@pytest.mark.parametrize("is_graceful", [False, True], ids=["killed", "stopped"])
+@pytest.mark.parametrize("offset", [2, 8, len(VALUES)], ids=["inside a segment", "whole segments", "the active segment"])
+def test_operator_restores_deleted_records_whose_files_are_still_there(offset: int, is_graceful: bool) -> None:
+    cluster = DamagedCluster()
+    cluster.delete_records(offset)
+    for node_id in NODES:
+        (cluster.stop if is_graceful else cluster.kill)([node_id])
+        cluster.machine(node_id).disk.replace_file(f"{DIRECTORY}/restored-segments", b"")
+        cluster.start(node_id, run_ms=2_000)
+        cluster.wait_until_healthy()
+    cluster.produce(b"new")
+    for node_id in NODES:
+        cluster.move_leader(node_id)
+        assert cluster.consumed() == [*VALUES, b"new"]
+
+
 def test_removed_follower_keeps_its_restored_segments() -> None:
     cluster = DamagedCluster(properties={"log.retention.check.interval.ms": "200"})
     backup = cluster.machine(2).disk.read_file(segment(0))

@@ -39,6 +39,8 @@ UNFINISHED_BOUNDS_FILE = BOUNDS_FILE + _UNFINISHED_SUFFIX
 FORMAT = int.from_bytes(b"bounds\x00\x04")
 MIN_ROWS = 16
 UNKNOWN_OFFSET = 1 << 63
+CHECKSUM_START, CHECKSUM_END = 24, 32
+"""The byte range of the checksum in the file."""
 
 _ROW = struct.Struct("=11Q")
 _ROW_OF_FORMAT = {
@@ -210,6 +212,11 @@ def read_bounds(disk: Disk, path: str) -> RecordedLogs | None:
             logs[key] = RecordedLog(LogState(state), LogBounds(*bounds))
     is_from_this_boot = bool(disk.boot_id) and boot_hash == _boot_hash(disk)
     return RecordedLogs(logs=logs, is_from_this_boot=is_from_this_boot, lists_all_logs=lists_all_logs == 1, has_checksum=checksum != 0)
+
+
+def stored_checksum(data: bytes) -> int:
+    """Returns the checksum in the first row of a file. It identifies the file of one graceful shutdown, and is 0 in any other."""
+    return int.from_bytes(data[CHECKSUM_START:CHECKSUM_END], sys.byteorder)
 
 
 def _key_words(key: PartitionKey) -> tuple[int, ...]:

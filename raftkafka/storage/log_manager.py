@@ -516,8 +516,9 @@ class LogManager:
     def _finish_shutdown(self, directory: LogDirectory, broker_epoch: int) -> None:
         for log in self._logs_in(directory):
             self._checkpoints.note(directory, log)
-        writes = [*directory.changed_checkpoints(), self.verification.final_write(directory), _marker(directory, broker_epoch)]
-        self._flushes.begin(Flush(directory=directory), writes=writes, syncs=[self._running.mark_stopped(directory)])
+        bounds = self.verification.final_write(directory)
+        writes = [*directory.changed_checkpoints(), bounds, _marker(directory, broker_epoch)]
+        self._flushes.begin(Flush(directory=directory), writes=writes, syncs=[self._running.mark_stopped(directory, bounds.data)])
 
     # Loading.
 

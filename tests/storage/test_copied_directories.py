@@ -128,6 +128,35 @@ def test_copy_of_a_stopped_node_lets_the_controller_check_its_broker_epoch(node:
     assert node.start().previous_broker_epoch == 17
 
 
+@pytest.mark.parametrize(
+    ("was_stopped_for_backup", "ending"), [(True, "stop"), (True, "stop and reboot"), (True, "kill"), (False, "stop")], ids=str
+)
+def test_older_log_bounds_do_not_vouch_for_an_older_log(
+    node: Node, was_stopped_for_backup: bool, ending: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    if was_stopped_for_backup:
+        node.stop()
+    node.back_up()
+    node.start()
+    node.run(23)
+    if ending != "kill":
+        node.stop()
+    if ending == "stop and reboot":
+        reboot(monkeypatch)
+    shutil.copytree(node.backup / "events-0", node.data / "events-0", dirs_exist_ok=True)
+    shutil.copy(node.backup / "log-bounds", node.data)
+    for _ in range(2):
+        manager = node.start()
+        assert (manager.is_copy, manager.previous_broker_epoch) == (True, -1)
+
+
+@pytest.mark.parametrize("content", [b"", bytes(200)], ids=["empty", "zeroed"])
+def test_corrupt_log_bounds_do_not_make_the_files_a_copy(node: Node, content: bytes) -> None:
+    node.stop()
+    (node.data / "log-bounds").write_bytes(content)
+    assert not node.start().is_copy
+
+
 def test_clean_shutdown_marker_of_another_process_does_not_vouch_for_a_copy(node: Node) -> None:
     """`cp -a backup/* data/` leaves that marker in place, because its name begins with a dot."""
     node.stop()

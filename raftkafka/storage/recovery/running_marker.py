@@ -20,6 +20,7 @@ copy does not preserve:
 | the inode and the change time of `meta.properties` | a tool that writes every file, also in place | always |
 | the inode of the marker itself | a tool that replaces only the files that differ, with those of another process | always |
 | the inode of `log-bounds` | such a tool, with the files of the same process | after a kill without a reboot |
+| the checksum in `log-bounds` | an operator who restores that file, so that it vouches for older logs | unless a crash may explain it |
 
 A file system without stable inodes makes the original look like a copy. The controller then compares logs, which costs only availability.
 A stopped node needs none of this: its copy is outdated exactly if the controller does not confirm its broker epoch.
@@ -31,6 +32,7 @@ Invariants
 - A copy stays marked as one until the controller has registered the broker.
 
 Format: JSON with a version. A marker with a newer version counts as missing. Releases up to 0.5.0 write no `stamps`, and ignore them.
+A marker may also lack `boundsChecksum`.
 """
 
 from __future__ import annotations
@@ -44,7 +46,7 @@ import attrs
 from raftkafka.base.disk import Disk
 from raftkafka.base.errors import DiskError
 from raftkafka.base.rules import Rule, Rules
-from raftkafka.storage.bounds_file import BOUNDS_FILE
+from raftkafka.storage.bounds_file import BOUNDS_FILE, CHECKSUM_END, read_bounds, stored_checksum
 from raftkafka.storage.directories.log_directory import LogDirectory
 from raftkafka.storage.directories.meta_properties import META_PROPERTIES_FILE
 
@@ -64,6 +66,8 @@ class _Marker:
     """Whether the process had made all its logs durable in a graceful shutdown."""
     is_copy: bool = False
     stamps: Mapping[str, list[int]] | None = None
+    has_other_bounds: bool = False
+    """Whether `log-bounds` is not the file that the process has written last, or was about to write in its shutdown."""
 
 
 def mark_as_copy(disk: Disk, log_directory: str) -> None:
@@ -95,6 +99,10 @@ class RunningMarker:
         """Sets the attributes that tell a copy from the original. Call it when the clean shutdown markers have been read."""
         shutdown_epochs = {directory.clean_broker_epoch for directory in self._directories() if directory.clean}
         has_older_directory = len(shutdown_epochs) > 1  # A snapshot of one disk may have been rolled back, which keeps all inodes.
+        for directory, marker in self._markers.items():
+            has_finished_shutdown = directory.clean and directory.clean_broker_epoch == marker.broker_epoch
+            if marker.has_other_bounds and (has_finished_shutdown or not marker.is_stopped):
+                self._markers[directory] = attrs.evolve(marker, is_copy=True, is_stopped=False)
         for directory, marker in self._markers.items():
             if marker.is_copy or has_older_directory or (marker.stamps is None and self._is_same_boot(marker) and not directory.clean):
                 self._markers[directory] = attrs.evolve(marker, is_copy=True)
@@ -135,15 +143,19 @@ class RunningMarker:
                 with contextlib.suppress(DiskError):
                     self._disk.delete(directory.file(RUNNING_FILE))
 
-    def mark_stopped(self, directory: LogDirectory) -> str:
-        """Records that a graceful shutdown has made the logs of a directory durable. Returns the path that the caller must fsync."""
-        self._write(directory, attrs.evolve(self._markers.get(directory, _Marker()), is_stopped=True))
+    def mark_stopped(self, directory: LogDirectory, final_bounds: bytes) -> str:
+        """Records that a graceful shutdown has made the logs of a directory durable. Returns the path that the caller must fsync.
+
+        The caller must write `final_bounds` to `log-bounds` before it writes the clean shutdown marker.
+        """
+        marker = attrs.evolve(self._markers.get(directory, _Marker()), is_stopped=True)
+        self._write(directory, marker, bounds_checksum=stored_checksum(final_bounds))
         return directory.file(RUNNING_FILE)
 
     def _is_same_boot(self, marker: _Marker) -> bool:
         return bool(self._disk.boot_id) and marker.boot_id == self._disk.boot_id
 
-    def _write(self, directory: LogDirectory, marker: _Marker) -> bool:
+    def _write(self, directory: LogDirectory, marker: _Marker, *, bounds_checksum: int | None = None) -> bool:
         """Replaces a marker, and returns whether that succeeded. A kill or a full disk leaves the old marker in place."""
         self._markers[directory] = marker
         new_path = directory.file(_NEW_FILE)
@@ -157,6 +169,7 @@ class RunningMarker:
                     "stopped": marker.is_stopped,
                     "copy": marker.is_copy,
                     "stamps": self._stamps(directory, marker_name=_NEW_FILE),
+                    "boundsChecksum": self._bounds_checksum(directory) if bounds_checksum is None else bounds_checksum,
                 }
                 file.append([json.dumps(stored).encode()])
             self._disk.rename(new_path, directory.file(RUNNING_FILE))
@@ -179,7 +192,24 @@ class RunningMarker:
         if marker.is_stopped or not self._is_same_boot(marker):
             recorded.pop(BOUNDS_FILE, None)  # A graceful shutdown replaces the file, and a power failure can bring an older one back.
         differs = any(found.get(name, stamp) != stamp for name, stamp in recorded.items())
-        return attrs.evolve(marker, is_copy=differs or bool(stored.get("copy")))
+        has_other_bounds = self._has_other_bounds(directory, marker, stored.get("boundsChecksum"))
+        return attrs.evolve(marker, is_copy=differs or bool(stored.get("copy")), has_other_bounds=has_other_bounds)
+
+    def _has_other_bounds(self, directory: LogDirectory, marker: _Marker, recorded_checksum: int | None) -> bool:
+        """Returns whether `log-bounds` is valid, but has another checksum than the recorded one. A corrupt file counts as missing."""
+        found_checksum = self._bounds_checksum(directory)
+        if recorded_checksum in (None, found_checksum):
+            return False
+        if 0 in (recorded_checksum, found_checksum) and not self._is_same_boot(marker):
+            return False  # Each start replaces the file without an fsync, so a power failure can leave the old or the new one.
+        return read_bounds(self._disk, directory.file(BOUNDS_FILE)) is not None
+
+    def _bounds_checksum(self, directory: LogDirectory) -> int | None:
+        """Returns the checksum in `log-bounds`, or None if that file is missing. Raises `DiskError`."""
+        if not self._disk.exists(directory.file(BOUNDS_FILE)):
+            return None
+        with contextlib.closing(self._disk.open(directory.file(BOUNDS_FILE))) as file:
+            return stored_checksum(file.read(0, CHECKSUM_END))
 
     def _stamps(self, directory: LogDirectory, *, marker_name: str = RUNNING_FILE) -> dict[str, list[int]]:
         """Returns what identifies each file that exists. The change time counts only for the file that the node never modifies."""

@@ -150,9 +150,15 @@ def _ordinary(layout: Case, rng: random.Random) -> Case:
     damages = _damages(layout, rng)
     if random.Random(f"{layout.seed}/bounds").random() < 0.15:  # The broker must find the other damage without its main evidence.
         damages.append(Damage(node_id=damages[0].node_id, operation=Operation.REMOVE, place=Place.LOG_BOUNDS))
+    elif _is_restored_partition(damages[0]) and random.Random(f"{layout.seed}/older-bounds").random() < 0.5:  # Or with false evidence.
+        damages.append(attrs.evolve(damages[0], place=Place.LOG_BOUNDS))
     steps = [*_history(layout, rng, damages), *_outage(layout, rng, damages)]
     is_undone = rng.random() < 0.2 and not _rolls_back_quorum(layout, damages)
     return _case(layout, steps + _undoing(damages, rng) if is_undone else steps)
+
+
+def _is_restored_partition(damage: Damage) -> bool:
+    return damage.operation in _FROM_BACKUP and damage.place is Place.PARTITION
 
 
 def _rolls_back_quorum(layout: Case, damages: Sequence[Damage]) -> bool:

@@ -55,7 +55,7 @@ def test_seed_passes(seed: int) -> None:
     run_case(draw_outages(seed))
 
 
-@pytest.mark.parametrize("seed", [1179, 2951, 1000602, 1000786])
+@pytest.mark.parametrize("seed", [1179, 2951, 1000602, 1000786, 3015823, 3037155])
 def test_seed_with_a_sequel_passes(seed: int) -> None:
     assert draw_case(seed) != draw_outages(seed)
     run_seed(seed)

@@ -219,6 +219,7 @@ class Action(enum.StrEnum):
     EXPIRE = "let retention delete the oldest segments"
     FILL_DISKS = "leave each disk just enough space for the batches that it lacks"
     RECOVER = "recover the cluster, and give up the records that the leader lacks"
+    CONTINUE = "let the producers continue, as they do at the end of the case"
 
 
 Step = (

@@ -279,7 +279,7 @@ def _then_restored(case: Case, rng: random.Random) -> Case:
     node_id = rng.choice(case.replicas)
     damages = _partition_damages(attrs.evolve(case, replicas=(node_id,)), rng) if rng.random() < 0.5 else []
     restoration = RestoreStrayLog(node_id=node_id, damages=tuple(each for each in damages if each.operation not in _FROM_BACKUP))
-    return _case(case, [*case.steps, Write(batch_count=rng.choice((1, 5))), restoration])
+    return _case(case, [*case.steps, Action.CONTINUE, restoration])
 
 
 def _is_within_topic(case: Case) -> bool:

@@ -285,6 +285,6 @@ def _is_proved(transaction: Transaction, logs: Iterable[StoredLog]) -> bool:
         return False
     return any(
         (marker.id in log.ids and (marker.commits or log.first_gap(first_offset) > marker.base_offset))
-        or Abort(marker.producer_id, first_offset, marker.base_offset) in log.aborted
+        or (not marker.commits and Abort(marker.producer_id, first_offset, marker.base_offset) in log.aborted)
         for log in logs
     )

@@ -228,6 +228,8 @@ class CaseRun:
                 self._recover_and_check()
                 self._restart_damaged_processes()
                 self._replicas.note_recovery()
+            case Action.CONTINUE:
+                self._continue_producers()
             case _:
                 assert_never(action)
 

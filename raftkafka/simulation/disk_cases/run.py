@@ -301,7 +301,10 @@ class CaseRun:
         self.ledger.forget_aborts(self._replicas.unnoticed_aborts())
         if self._is_reassigned():
             before = self._replicas.after_damage[TOPIC]
-            is_unnoticed = self._silently_damaged.intersection(self._admin.replicas)
+            trusted = set(self._admin.replicas)
+            if all(before[node_id].start_offset for node_id in trusted):  # The former leader keeps the older records as a stray log.
+                trusted.update(self._assigned)
+            is_unnoticed = self._silently_damaged & trusted
             self._replicas.keep_only({*self._admin.replicas, *(() if is_unnoticed else self._assigned)})
             self.ledger.damaged(before=before, after=self._replicas.after_damage[TOPIC])
         self._release_forgotten_batches()

@@ -116,6 +116,10 @@ def test_every_partition_gets_an_owner_after_a_coordinator_change(seed: int) -> 
     SEARCHES["groups"].run(seed, NO_RULES)
 
 
+def test_static_member_that_restarts_during_a_background_assignment_gets_its_partitions() -> None:
+    SEARCHES["groups"].run(542092402, NO_RULES)
+
+
 def test_entries_after_an_installed_snapshot_still_count_as_durable() -> None:
     """In this seed a restarted follower installs a snapshot before its first fsync, and keeps the entries after that snapshot."""
     SEARCHES["raft"].run(21441056, NO_RULES)

@@ -78,9 +78,12 @@ def _assign_in_steps(
         yield overhead_us + len(targets)
         # Stop early if the group was deleted, or became small enough for a heartbeat to assign it.
         while table.modern_group(group.group_id) is group and group.target_epoch < epoch:
-            some: Sequence[TargetChange | TargetEpochChange] = list(islice(changes, TARGETS_AT_ONCE)) or [
-                TargetEpochChange(epoch, table.now().wall_ms)
-            ]
+            some: Sequence[TargetChange | TargetEpochChange] = list(islice(changes, TARGETS_AT_ONCE))
+            if not some:
+                # A static member that replaces another one bumps no epoch, and may have missed its target. The next heartbeat starts anew.
+                if group.epoch == epoch and not targets.keys() <= group.members.keys():
+                    return
+                some = [TargetEpochChange(epoch, table.now().wall_ms)]
             table.append([group.record(change) for change in some], ignore_result, table.now())
             yield US_PER_TARGET * len(some)
         pacing.assigned_ms = pacing.changed_ms = table.now().now_ms

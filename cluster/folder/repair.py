@@ -191,11 +191,13 @@ def require_logs(node: NodeLayout) -> None:
 
 def deleted_logs_of(node: NodeLayout) -> str:
     """Names the logs that are in the node's latest checkpoint but not on its disk, or returns an empty string."""
-    from raftkafka.storage.checkpoints import HIGH_WATERMARK_FILE, decode_offsets
+    from raftkafka.storage.checkpoints import HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE, decode_offsets
     from raftkafka.storage.directories.names import partition_of
 
     try:
         offsets = decode_offsets((node.data_dir / HIGH_WATERMARK_FILE).read_bytes())
+        start_file = node.data_dir / LOG_START_OFFSET_FILE
+        start_offsets = decode_offsets(start_file.read_bytes()) if start_file.exists() else {}
         directories = list(node.data_dir.iterdir())
     except (OSError, CorruptRecord):
         return ""
@@ -203,7 +205,8 @@ def deleted_logs_of(node: NodeLayout) -> str:
     # A node renames a log that it deletes itself, just before it writes the next checkpoint.
     renamed = {partition_of(path.stem) for path in directories if path.name.endswith("-delete")}
     deleted = [str(each) for each in offsets if each not in found and each not in renamed]
-    deleted += [str(each) for each, offset in offsets.items() if each in found and offset > 0 and not any(found[each].glob("*.log"))]
+    with_records = [each for each, offset in offsets.items() if each in found and offset > start_offsets.get(each, 0)]
+    deleted += [str(each) for each in with_records if not any(found[each].glob("*.log"))]
     if len(deleted) > 1:
         return f"the logs of {listed(deleted)} were deleted from {node.data_dir}"
     return f"the log of {deleted[0]} was deleted from {node.data_dir}" if deleted else ""

@@ -12,6 +12,7 @@ import signal
 import socket
 from collections.abc import Iterator
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 import trio
@@ -19,6 +20,7 @@ from confluent_kafka import KafkaError, Producer
 
 from raftkafka.cluster.display.status import status_of
 from raftkafka.cluster.elastic.rolling import Restarted
+from raftkafka.cluster.folder.repair import deleted_logs_of
 from raftkafka.cluster.view import view_of
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.testing import topics
@@ -233,3 +235,11 @@ def test_folder_name_causes_no_traceback(name: str, locale: str, code: int, tmp_
             output = process.communicate()[0]
             assert (process.returncode, "Traceback" in output) == (expected, False), output
         assert (folder.pids(), folder.directory.exists()) == (set(), False)
+
+
+@pytest.mark.parametrize(("start_offset", "is_deleted"), [(5, True), (9, False)])
+def test_log_without_a_segment_counts_as_deleted_only_if_it_has_records(tmp_path: Path, start_offset: int, is_deleted: bool) -> None:
+    (tmp_path / "orders-0").mkdir()
+    (tmp_path / "replication-offset-checkpoint").write_text("0\n1\norders 0 9\n")
+    (tmp_path / "log-start-offset-checkpoint").write_text(f"0\n1\norders 0 {start_offset}\n")
+    assert bool(deleted_logs_of(Mock(data_dir=tmp_path))) == is_deleted

@@ -534,7 +534,9 @@ class PartitionLog:
         if offset >= self.log_end_offset:
             self.epochs.truncate_from_end(offset)  # Also drops an epoch without records, which the next leader's log does not have.
             return False
-        if offset <= self.log_start_offset:
+        # After an ordinary divergence, the deleted batches still count for the producer state, because a producer may retry one.
+        lowest_end_offset = self.log_start_offset if disposal is Reason.DIVERGENCE else self.log_start_offset + 1
+        if offset < lowest_end_offset:
             self.truncate_fully_and_start_at(offset, disposal)
             return True
         if offset < self._checkpoint_offset:
@@ -543,7 +545,7 @@ class PartitionLog:
         self.bounds_row.write(LogBounds(start_offset=self.log_start_offset))
         with _OfflineOnFailure(self):
             end_offset = self._segments.truncate_to(self._disk, offset, disposal)
-            if end_offset <= self.log_start_offset:  # The removed batch contained the log start offset.
+            if end_offset < lowest_end_offset:  # The removed batch contained the log start offset.
                 self.truncate_fully_and_start_at(self.log_start_offset, disposal)
                 return True
             self.log_end_offset = end_offset

@@ -7,6 +7,7 @@ import pytest
 from raftkafka.base.errors import ApiError, CorruptRecord, ErrorCode
 from raftkafka.storage.producers import AppendOrigin, ProducerStates
 from raftkafka.storage.record_batch import MAX_SEQUENCE
+from raftkafka.storage.removal import Reason
 from tests.storage.log_world import LogWorld
 
 
@@ -152,3 +153,21 @@ def test_non_transactional_batch_inside_a_transaction_is_rejected() -> None:
     world = LogWorld()
     world.append(b"v", producer_id=7, producer_epoch=0, base_sequence=0, is_transactional=True)
     assert_rejected(world, 1, ErrorCode.INVALID_TXN_STATE)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.parametrize("is_file_removed", [False, True])
+def test_divergence_at_the_log_start_keeps_the_state_of_the_deleted_batches(is_file_removed: bool, restarts: bool) -> None:
+    world = LogWorld()
+    world.append(b"deleted", producer_id=7, producer_epoch=0, base_sequence=0)
+    if is_file_removed:
+        world.log.roll()
+    world.append(b"uncommitted", producer_id=7, producer_epoch=0, base_sequence=1)
+    world.log.advance_log_start(1)
+    assert world.log.retention(wall_ms=1000, high_watermark=1) == is_file_removed
+    world.log.remove_retired(below_offset=1)
+    world.log.truncate_to(1, Reason.DIVERGENCE)
+    if restarts:
+        world.restart()
+    retry = world.append(b"deleted", epoch=1, producer_id=7, producer_epoch=0, base_sequence=0)
+    assert (retry.base_offset, world.log.log_end_offset) == (0, 1)

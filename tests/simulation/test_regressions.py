@@ -584,6 +584,7 @@ def test_regression_with_fixed_plan(name: str) -> None:
         pytest.param("search", 903185613, id="a reassignment that removes a replica at the end of a graceful shutdown"),
         pytest.param("search", 166871721, id="a batch that overtakes another on a leader that has deleted the producer's earlier batches"),
         pytest.param("search", 542091875, id="a retry of a deleted batch after a truncation to the log start offset"),
+        pytest.param("search", 542091900, id="a late DeleteRecords response, after the election of a replica that was fenced"),
         pytest.param("search", 312264979, id="a power failure of the last in-sync replica before any node has loaded the metadata"),
     ],
 )

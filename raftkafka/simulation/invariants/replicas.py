@@ -7,7 +7,7 @@ missing no longer count as committed.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from raftkafka.base.ids import NO_NODE, NodeId
 from raftkafka.base.texts import phrase
@@ -362,9 +362,9 @@ def deletion_was_requested(view: ReplicaView, memory: PartitionMemory) -> Breach
 
 
 @invariant("D18a", "deleted-in-every-electable-log")
-def deleted_in_every_electable_log(offset: int, name: str, memory: PartitionMemory) -> Breach | None:
+def deleted_in_every_electable_log(offset: int, name: str, memory: PartitionMemory, *, fenced: Collection[int] = ()) -> Breach | None:
     """When DeleteRecords succeeds, the records that it deleted were committed. Every running ISR member has then advanced its log start
-    offset too, unless a machine has lost data.
+    offset too, unless a machine has lost data, or the leader's metadata showed that member as fenced.
 
     Hazard: deleted records reappear after the next election.
     Source: KIP-107 ("the low watermark of all live replicas").
@@ -375,7 +375,8 @@ def deleted_in_every_electable_log(offset: int, name: str, memory: PartitionMemo
     registration = memory.registration
     if registration is None or memory.losses:
         return None
-    late = [view for view in memory.views.values() if view.node_id in registration.isr and view.log_start_offset < offset]
+    awaited = set(registration.isr).difference(fenced)
+    late = [view for view in memory.views.values() if view.node_id in awaited and view.log_start_offset < offset]
     if not late:
         return None
     text = phrase("violations.deletion-not-replicated", name=name, offset=offset, who=late[0].node_id)

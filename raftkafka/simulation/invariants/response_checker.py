@@ -136,15 +136,21 @@ class ResponseChecker:
 
     def _delete_records(self, request: Any) -> Check:
         offsets = {(topic.name, each.partition_index): each.offset for topic in request.topics for each in topic.partitions}
+        fenced_at_request = self._fenced_brokers()
 
         def check(response: Any) -> None:
             for topic in response.topics:
                 for result in topic.partitions:
                     if not result.error_code and (memory := self._partition(topic.name, result.partition_index)):
                         offset = max(offsets[topic.name, result.partition_index], result.low_watermark)
-                        replicas.deleted_in_every_electable_log(offset, self._name(memory.key), memory)
+                        fenced = fenced_at_request | self._fenced_brokers()
+                        replicas.deleted_in_every_electable_log(offset, self._name(memory.key), memory, fenced=fenced)
 
         return check
+
+    def _fenced_brokers(self) -> set[int]:
+        """Returns the brokers that are fenced in the metadata of this process, which may be stale."""
+        return {node_id for node_id, broker in self._services.image.brokers.items() if broker.fenced}
 
     def _write_markers(self, request: Any) -> Check:
         since = {topic.name: self._high_watermarks(topic.name) for marker in request.markers for topic in marker.topics}

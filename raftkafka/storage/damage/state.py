@@ -142,9 +142,9 @@ class LogDamage:
         self.on_change(None)
 
     def _forget_unused_consent(self) -> None:
-        """Forgets the accepted holes that the log no longer has, because new damage to the same offsets needs new consent."""
+        """Forgets the accepted offsets that are no longer in a hole, because new damage to them needs new consent."""
         remaining = [hole for hole in self.holes if self.is_accepted(hole)]
-        if len(remaining) < len(self._accepted):
+        if _offset_count(remaining) < _offset_count(self._accepted):
             self._store_accepted(remaining)
 
     def _store_accepted(self, holes: Sequence[Hole]) -> None:
@@ -159,6 +159,10 @@ class LogDamage:
             self._disk.fsync(path)
         else:
             self._disk.replace_file(path, data)
+
+
+def _offset_count(holes: Sequence[Hole]) -> int:
+    return sum(hole.end_offset - hole.start_offset for hole in holes)
 
 
 def _ignore(reason: str | None) -> None:

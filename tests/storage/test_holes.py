@@ -332,6 +332,49 @@ def test_restored_segments_need_not_reach_the_former_start_of_the_log() -> None:
         assert world.values() == VALUES[:restored_end_offset] + VALUES[start_offset:]
 
 
+def test_consent_does_not_cover_new_damage_to_a_part_of_the_hole_that_has_come_back() -> None:
+    world = filled()
+    first, second = (segment.log_path for segment in list(world.log.segments)[1:3])
+    data = world.disk.read_file(first)
+    stop(world, "stopped")
+    for path in (first, second):
+        world.disk.remove_externally(path)
+    world.restart()
+    world.give_up_holes()
+    stop(world, "stopped")
+    world.disk.replace_file(first, data)
+    world.restart()
+    assert world.log.damage.holes and not world.log.damage.is_damaged
+    stop(world, "stopped")
+    world.disk.flip_bit(first, HEADER_SIZE + 2)
+    world.restart()
+    assert world.log.damage.is_damaged
+
+
+@pytest.mark.parametrize("replay", ["truncation", "start without a snapshot"])
+@pytest.mark.parametrize(
+    ("offset", "byte"), [(7, 56), (5, 56), (2, 50), (0, 22)], ids=["last sequence", "recent sequence", "producer id", "attributes"]
+)
+def test_replay_takes_no_producer_state_from_a_corrupt_batch(replay: str, offset: int, byte: int) -> None:
+    world = LogWorld(ONE_SEGMENT)
+    for sequence in range(8):
+        world.append(b"value", producer_id=7, producer_epoch=0, base_sequence=sequence, is_transactional=True)
+    for _ in range(10):  # A start verifies the batches after the last index entry.
+        world.append(bytes(1_000))
+    last = world.append(b"uncommitted", producer_id=9, producer_epoch=0, base_sequence=0)
+    path, position = place_of(world, offset)
+    stop(world, "stopped")
+    world.disk.flip_bit(path, position + byte)
+    if replay == "truncation":
+        world.restart()
+        with pytest.raises(ApiError, match="wrong checksum"):
+            world.log.truncate_to(last.base_offset, Reason.DIVERGENCE)
+    else:
+        world.disk.remove_externally(f"{DIRECTORY}/{last.base_offset + 1:020}.snapshot")
+    world.restart()
+    assert world.log.damage.is_damaged
+
+
 @pytest.mark.parametrize("seed", range(10))
 def test_segments_that_a_start_has_deleted_do_not_seem_restored_after_a_graceful_shutdown_and_a_power_failure(seed: int) -> None:
     world = filled()

@@ -5,12 +5,15 @@ Sources: KIP-98, KIP-360.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Iterable
+from collections import defaultdict, deque
+from collections.abc import Callable, Generator, Iterable, Iterator
+from itertools import chain
 
 from raftkafka.storage.damage.holes import Hole, may_be_marker
 from raftkafka.storage.index import AbortedTransaction
-from raftkafka.storage.producers import ProducerStates
+from raftkafka.storage.producers import KEPT_BATCHES, ProducerStates
 from raftkafka.storage.record_batch import CONTROL_FLAG, BatchHeader, read_end_transaction_marker, validate
+from raftkafka.storage.recovery.segment_scan import BATCH_US, BYTES_PER_US
 from raftkafka.storage.segment import LogSegment
 from raftkafka.storage.segments import SegmentList
 
@@ -38,6 +41,8 @@ def replaying_producers(
 
     A rebuild also calls `write_snapshot` with the base offset of each later segment, as a roll does. The next replay could otherwise start
     before a marker that compaction has removed, and would leave its transaction open.
+
+    Raises `CorruptRecord` if a batch that decides the state is corrupt. Of the other batches it reads only the headers.
     """
     batch_count = 0
     for segment in segments:
@@ -45,6 +50,7 @@ def replaying_producers(
             continue
         if rebuild_index_from is not None and segment.base_offset > start_offset:
             write_snapshot(segment.base_offset)
+        decisive = _DecisiveBatches()
         for item in segment.walk_with_holes(segment.find(start_offset)[0]):
             batch_count += 1
             if batch_count % BATCHES_PER_STEP == 0:
@@ -54,8 +60,31 @@ def replaying_producers(
                     replay_hole(producers, item, segment.transaction_index.entries)
                 continue
             aborted = replay_batch(producers, segment, *item)
+            decisive.note(producers, *item)
             if aborted is not None and rebuild_index_from is not None and aborted.last_offset >= rebuild_index_from:
                 segment.transaction_index.append(aborted)
+        for position, header in decisive:
+            validate(segment.read_batch(position, header))
+            yield BATCH_US + header.size_bytes // BYTES_PER_US
+
+
+class _DecisiveBatches:
+    """The batches of a segment that the producer state depends on: the last ones of each producer, and the first of its transaction."""
+
+    def __init__(self) -> None:
+        self._recent: dict[int, deque[tuple[int, BatchHeader]]] = defaultdict(lambda: deque(maxlen=KEPT_BATCHES))
+        self._opening: dict[int, tuple[int, BatchHeader]] = {}
+
+    def note(self, producers: ProducerStates, position: int, header: BatchHeader) -> None:
+        """Takes note of a batch that `producers` has just replayed."""
+        entry = producers.get(header.producer_id)
+        if entry is not None and not header.is_control:
+            self._recent[header.producer_id].append((position, header))
+            if entry.transaction_first_offset == header.base_offset:
+                self._opening[header.producer_id] = (position, header)
+
+    def __iter__(self) -> Iterator[tuple[int, BatchHeader]]:
+        return chain(self._opening.values(), *self._recent.values())
 
 
 def end_compacted_transactions(segments: SegmentList, producers: ProducerStates) -> None:

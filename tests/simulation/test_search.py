@@ -23,7 +23,7 @@ from raftkafka.simulation.profiles import SEARCH, Profile, load_profile
 from raftkafka.simulation.run import run_seed
 from raftkafka.simulation.search import ingredients
 from raftkafka.simulation.search.episodes import draw_episodes
-from raftkafka.simulation.search.exclusions import EXCLUSIONS, OVERLOADS, REQUIREMENTS, UNUSED_FAULTS, describe_exclusions, is_excluded
+from raftkafka.simulation.search.exclusions import EXCLUSIONS, REQUIREMENTS, UNUSED_FAULTS, describe_exclusions, is_excluded
 from raftkafka.simulation.search.ingredients import CONDITIONS, INGREDIENTS, Ingredient
 from raftkafka.simulation.search.pairs import MeetingRecorder, Meetings, coverage_of, pair_of
 from raftkafka.simulation.search.searches import SEARCHES, Search
@@ -63,7 +63,6 @@ def test_exclusions_name_existing_rows() -> None:
     rows = [*INGREDIENTS, *kinds_of(Runtime.SIMULATOR)]
     assert len(set(rows)) == len(rows)
     assert {name for each in EXCLUSIONS for name in (*each.these, *each.those)} <= set(rows)
-    assert {name for each in OVERLOADS for factor in each.factors for name in factor} <= set(rows)
     assert {condition for condition, _ in REQUIREMENTS.values()} <= set(CONDITIONS)
 
 

@@ -6,7 +6,7 @@ of a checker is named as such.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 
 import attrs
 
@@ -46,33 +46,12 @@ EXCLUSIONS = (
         "Unusual batches have timestamps far in the past or the future, so a retention check deletes them and expires their producers "
         "at once or never.",
     ),
-)
-
-
-@attrs.frozen
-class Overload:
-    """No run has a row of every one of `factors`. Any smaller combination of these rows is searched."""
-
-    factors: tuple[tuple[str, ...], ...]
-    reason: str
-
-
-_FREQUENT_ROLLS = ("small-segments", "short-retention", "compacted-table", "changelog", "compacted-internal-topics", "config-changes")
-
-OVERLOADS = (
-    Overload(
-        (
-            ("slow-disks",),
-            ("frequent-fsyncs", "quotas"),
-            _FREQUENT_ROLLS,
-        ),
-        "Every log rolls several times a second, which needs more fsyncs than the disk can do, and flush.messages makes each "
-        "acknowledgement wait for them. Apache Kafka too syncs every unflushed segment and its indexes before such an append returns.",
-    ),
-    Overload(
-        (("slow-disks",), ("frequent-fsyncs",), ("small-configs",)),
-        "Checkpoints every 300 ms take half of the disk's time, and flush.messages needs the rest. The acknowledgements then come too late "
-        "for an impatient client. This is partly a weakness of the broker, which does the fsyncs of its logs and checkpoints in order.",
+    Exclusion(
+        ("slow-disks",),
+        ("frequent-fsyncs", "quotas"),
+        "Both of these rows set flush.messages, so each acknowledgement waits for the slow disk, and short timeouts expire for good. "
+        "That is partly a weakness of the broker, which does the fsyncs of all logs and checkpoints in order. The fault slow-fsync is "
+        "combined with them instead, because it ends before the progress check.",
     ),
 )
 
@@ -148,15 +127,9 @@ def is_excluded(one: str, other: str) -> bool:
     return any(_are_listed(first, second) for first in _with_requirement(one) for second in _with_requirement(other))
 
 
-def is_overload(rows: Collection[str]) -> bool:
-    """Returns whether these rows together ask for more than the simulated hardware can do, even without a fault."""
-    return any(all(any(name in rows for name in factor) for factor in overload.factors) for overload in OVERLOADS)
-
-
 def describe_exclusions() -> list[tuple[str, str]]:
     """Returns everything that the search avoids, as pairs of a description and a reason."""
     rows = [(_describe(exclusion), exclusion.reason) for exclusion in EXCLUSIONS]
-    rows += [(_describe_all(overload.factors), overload.reason) for overload in OVERLOADS]
     rows += [(f"{kind} without {condition}", reason) for kind, (condition, reason) in REQUIREMENTS.items()]
     rows += [(f"The fault named `{kind}`", reason) for kind, reason in UNUSED_FAULTS.items()]
     rows += LIMITS.items()
@@ -179,9 +152,5 @@ def _are_listed(one: str, other: str) -> bool:
 def _describe(exclusion: Exclusion) -> str:
     if exclusion.these == exclusion.those:
         return f"Two of {', '.join(exclusion.these)}"
-    return _describe_all((exclusion.these, exclusion.those))
-
-
-def _describe_all(groups: tuple[tuple[str, ...], ...]) -> str:
-    """Describes a combination of one row of each group."""
+    groups = (exclusion.these, exclusion.those)
     return " with ".join(group[0] if len(group) == 1 else f"({' or '.join(group)})" for group in groups)

@@ -10,7 +10,7 @@ import random
 import attrs
 
 from raftkafka.faults.kinds import KINDS, SECTIONS, Runtime, kinds_of
-from raftkafka.simulation.search.exclusions import REQUIREMENTS, UNUSED_FAULTS, is_excluded, is_overload
+from raftkafka.simulation.search.exclusions import REQUIREMENTS, UNUSED_FAULTS, is_excluded
 from raftkafka.simulation.search.ingredients import INGREDIENTS
 
 KIND_COUNTS = (2, 3, 4, 6)
@@ -79,6 +79,6 @@ def _draw_ingredients(rng: random.Random, kinds: tuple[str, ...]) -> tuple[str, 
     # The order is random, so that an exclusion does not always remove the same one of its two rows.
     for name in rng.sample(list(INGREDIENTS), len(INGREDIENTS)):
         is_wanted = rng.random() < share * INGREDIENTS[name].weight
-        if is_wanted and not any(is_excluded(name, other) for other in (*kinds, *chosen)) and not is_overload((*chosen, name)):
+        if is_wanted and not any(is_excluded(name, other) for other in (*kinds, *chosen)):
             chosen.append(name)
     return tuple(name for name in INGREDIENTS if name in chosen)

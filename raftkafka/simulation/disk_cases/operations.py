@@ -8,7 +8,7 @@ from typing import TypeVar, assert_never
 import attrs
 
 from raftkafka.simulation.disk_cases.cases import LOG_DIR, Damage, Operation, Place
-from raftkafka.simulation.disk_cases.runtime import METADATA_LOG, Files
+from raftkafka.simulation.disk_cases.runtime import META_PROPERTIES, METADATA_LOG, Files
 from raftkafka.simulation.disk_cases.stored_logs import HEADER, readable_batches
 
 T = TypeVar("T")
@@ -41,6 +41,8 @@ class Disks:
 
     def __init__(self, files_of: Callable[[int], Files]) -> None:
         self.changes: list[Change] = []
+        self.with_other_identity: set[int] = set()
+        """The nodes whose `meta.properties` an undo has changed. The quorum may know them by a corrupt directory id, like a new disk."""
         self._files_of = files_of
         self._backups: dict[int, dict[str, bytes]] = {}
 
@@ -66,11 +68,14 @@ class Disks:
         for change in reversed(list(changes)):
             self.changes.remove(change)
             files = self._files_of(change.node_id)
+            identity = _contents(files, META_PROPERTIES)
             files.remove(change.path)
             if change.moved_to is not None and files.below(change.moved_to):
                 files.move(change.moved_to, change.path)
             else:
                 _write_all(files, change.former_contents)
+            if identity and identity != _contents(files, META_PROPERTIES):
+                self.with_other_identity.add(change.node_id)
 
     def _source(self, damage: Damage) -> Contents:
         """Returns the files among which an operation selects."""

@@ -136,8 +136,10 @@ class Operator:
         """Repairs the metadata logs, if the voters that still have an intact one are no majority."""
         changes = [change for change in self._disks.changes if _destroys_metadata(change)]
         untrusted = {change.node_id for change in self._disks.changes if change.is_whole_backup or change in changes}
-        if not changes or self._case.node_count - len(untrusted) > self._case.node_count // 2:
+        untrusted |= self._disks.with_other_identity
+        if not (changes or self._disks.with_other_identity) or self._case.node_count - len(untrusted) > self._case.node_count // 2:
             return False
+        self._disks.with_other_identity.clear()
         self._say("stop all nodes")
         self._runtime.stop(self._case.node_ids, Shutdown.KILL)
         if not self._run_recover_quorum():

@@ -560,7 +560,9 @@ class LogSegment:
         No checksum covers their offsets and epochs. They must be in order between `start_offset` and the next batch, and match `epochs`.
         """
         end = position + len(data)
-        next_offset = self._header_at(end).base_offset if end < self.size_bytes else self.next_offset
+        next_offset = next((hole.start_offset for hole in self.holes if hole.position == end), None)
+        if next_offset is None:
+            next_offset = self._header_at(end).base_offset if end < self.size_bytes else self.next_offset
         inside, end_offset = 0, start_offset
         try:
             while inside < len(data):

@@ -535,7 +535,8 @@ class PartitionLog:
             self.epochs.truncate_from_end(offset)  # Also drops an epoch without records, which the next leader's log does not have.
             return False
         # After an ordinary divergence, the deleted batches still count for the producer state, because a producer may retry one.
-        lowest_end_offset = self.log_start_offset if disposal is Reason.DIVERGENCE else self.log_start_offset + 1
+        keeps_deleted_batches = disposal is Reason.DIVERGENCE and self.log_start_offset > 0
+        lowest_end_offset = self.log_start_offset if keeps_deleted_batches else self.log_start_offset + 1
         if offset < lowest_end_offset:
             self.truncate_fully_and_start_at(offset, disposal)
             return True

@@ -232,7 +232,7 @@ class TransactionalClient:
             transactional_id=self._id, producer_id=self.producer_id, producer_epoch=self.producer_epoch, committed=commits
         )
         until_us = self.client.heap.now_us + self._patience_us
-        is_unsure = False
+        is_unsure = has_lost_coordinator = False
         while self.client.heap.now_us < until_us:
             try:
                 response = await self._coordinator.call(ApiKey.END_TXN, request, timeout_ms=self._end_ms)
@@ -250,11 +250,12 @@ class TransactionalClient:
                 self.needs_new_epoch |= is_unsure and not self.has_own_epoch and not self._is_careless
                 return
             if code not in RETRIABLE_ERRORS:
-                if is_unsure and commits:
+                if (is_unsure or has_lost_coordinator) and commits:
                     raise EndUnknown(error_name(code))
                 raise TransactionFailed(error_name(code), is_fenced=True)
             is_unsure |= code == ErrorCode.COORDINATOR_NOT_AVAILABLE  # the decision may have been appended but not replicated yet
             if code in WRONG_COORDINATOR:
+                has_lost_coordinator = True  # It may have appended the decision before it resigned.
                 self._coordinator.forget()
             await self.client.retry_pause()
         raise EndUnknown(phrase("events.no-response"))

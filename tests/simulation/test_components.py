@@ -135,6 +135,10 @@ def test_follower_may_keep_diverging_records_at_offsets_that_the_leader_has_dele
     SEARCHES["replication"].run(699487857, NO_RULES)
 
 
+def test_delete_records_may_succeed_while_its_topic_is_deleted() -> None:
+    SEARCHES["replication"].run(227379015, NO_RULES)
+
+
 def test_log_that_restarted_at_a_lower_offset_keeps_that_start_after_a_power_failure() -> None:
     """In this seed a former leader restarts its log after an unclean election, and loses power before its next checkpoint."""
     SEARCHES["replication"].run(352359058, NO_RULES)

@@ -197,7 +197,8 @@ class Clients:
             history.require_committed(last_deleted, "DeleteRecords succeeds")
             image = broker.node.image
             registration = image.partition(key)
-            assert registration is not None
+            if registration is None:  # The metadata that has completed the request has also deleted the topic.
+                return
             for node_id in registration.replicas:
                 if node_id == broker.node_id or not image.brokers[node_id].fenced:
                     start_offset = history.highest_log_start[node_id]

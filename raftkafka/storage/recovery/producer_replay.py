@@ -64,8 +64,10 @@ def replaying_producers(
             if aborted is not None and rebuild_index_from is not None and aborted.last_offset >= rebuild_index_from:
                 segment.transaction_index.append(aborted)
         for position, header in decisive:
-            validate(segment.read_batch(position, header))
-            yield BATCH_US + header.size_bytes // BYTES_PER_US
+            is_scanned = rebuild_index_from is not None and header.base_offset >= rebuild_index_from  # A crash recovery has verified it.
+            if not is_scanned:
+                validate(segment.read_batch(position, header))
+                yield BATCH_US + header.size_bytes // BYTES_PER_US
 
 
 class _DecisiveBatches:

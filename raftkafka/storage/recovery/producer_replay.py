@@ -42,7 +42,7 @@ def replaying_producers(
     A rebuild also calls `write_snapshot` with the base offset of each later segment, as a roll does. The next replay could otherwise start
     before a marker that compaction has removed, and would leave its transaction open.
 
-    Raises `CorruptRecord` if a batch that decides the state is corrupt. Of the other batches it reads only the headers.
+    Raises `CorruptRecord` if a batch that decides the state is corrupt. It reads only the headers of the other batches.
     """
     batch_count = 0
     for segment in segments:

@@ -106,7 +106,7 @@ class DeleteRecordsService:
                 f"offset {offset} is not between 0 and the high watermark {partition.high_watermark} of {partition}",
             )
         if partition.log.advance_log_start(offset):
-            self._replicas.log_starts_moved = True
+            self._replicas.needs_checkpoint = True
             partition.state_changed = True  # Wakes the followers' fetches, whose responses carry the new offset.
             self._replicas.mark_dirty(partition)
         return offset

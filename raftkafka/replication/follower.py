@@ -134,7 +134,7 @@ def _follow_log_start(replicas: Replicas, partition: Partition, offset: int) -> 
     is_new_deletion = not log.damage.is_restored or UNKNOWN_OFFSET < partition.leader_deleted_end_offset < offset
     has_moved = is_new_deletion and log.advance_log_start(min(offset, partition.high_watermark))
     if has_moved:
-        replicas.log_starts_moved = True
+        replicas.needs_checkpoint = True
     return has_moved
 
 

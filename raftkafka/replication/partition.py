@@ -106,7 +106,7 @@ class Partition:
         self.fetches: dict[Any, None] = {}
         """The `FetchedPartition` entries of the fetches that watch this replica. The partition only stores them, for `FetchService`."""
         self.seen_end_offset = log.log_end_offset
-        self.seen_high_watermark = self.high_watermark
+        self.seen_high_watermark = max(self.high_watermark, high_watermark)  # The checkpoint may be past a log that has lost its end.
         self.seen_log_start_offset = log.log_start_offset
         self.led_since_ms = 0
         self.bytes_in = self.bytes_out = self.requests = self.reads = 0

@@ -59,10 +59,8 @@ from raftkafka.storage.producers import AppendOrigin
 
 CHECK_US = 5
 """The estimated time to check one partition for an ISR change."""
-LOG_START_CHECKPOINT_MS = 100
-"""The delay between DeleteRecords and the checkpoint of the log start offsets. It is short so that a crash rarely restores
-deleted records.
-"""
+URGENT_CHECKPOINT_MS = 100
+"""The delay of a checkpoint that `Replicas.needs_checkpoint` requests. It is short, so that a crash rarely comes first."""
 
 
 class ReplicaManager:
@@ -416,9 +414,9 @@ class ReplicaManager:
                 self.on_processed(dirty)
         if self._proposals.queued:
             self._proposals.send(now_ms)
-        if replicas.log_starts_moved:
-            replicas.log_starts_moved = False
-            self._next_checkpoint_ms = min(self._next_checkpoint_ms, now_ms + LOG_START_CHECKPOINT_MS)
+        if replicas.needs_checkpoint:
+            replicas.needs_checkpoint = False
+            self._next_checkpoint_ms = min(self._next_checkpoint_ms, now_ms + URGENT_CHECKPOINT_MS)
         outputs, replicas.outputs = replicas.outputs, []
         return outputs
 
@@ -441,6 +439,8 @@ class ReplicaManager:
             self._transitions.finish_leaving(partition, now_ms)
         end_moved = partition.log.log_end_offset != partition.seen_end_offset
         high_watermark_moved = partition.high_watermark != partition.seen_high_watermark
+        if partition.high_watermark < partition.seen_high_watermark:
+            self._replicas.needs_checkpoint = True
         state_changed = partition.state_changed
         partition.seen_end_offset = partition.log.log_end_offset
         partition.seen_high_watermark = partition.high_watermark

@@ -36,7 +36,7 @@ class Replicas:
         "gaps",
         "has_lost_session",
         "image",
-        "log_starts_moved",
+        "needs_checkpoint",
         "node_id",
         "outputs",
         "rack_aware",
@@ -90,8 +90,11 @@ class Replicas:
         """The partitions with `flush.messages` whose logs were flushed since the last `process_pending`."""
         self.watched: dict[PartitionKey, None] = {}
         self.outputs: list[ReplicaOutput] = []
-        self.log_starts_moved = False
-        """Whether DeleteRecords advanced a log start offset since the last `process_pending`. The new offsets must be checkpointed soon."""
+        self.needs_checkpoint = False
+        """Whether a log start offset has advanced, or a high watermark has moved back, since the last `process_pending`.
+
+        After a crash, the former offsets would restore deleted records, or commit new records that are not replicated.
+        """
 
     def unsafe_skips(self, rule: Rule) -> bool:
         """Returns whether a safety rule is disabled. Hot paths keep the result in an `unsafe_` attribute."""

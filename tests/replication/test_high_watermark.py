@@ -246,6 +246,26 @@ def test_high_watermark_survives_a_restart() -> None:
     assert world[1].partition().high_watermark == 2
 
 
+@pytest.mark.parametrize("is_truncated", [False, True], ids=["the log has lost its end", "an unclean leader has truncated the log"])
+def test_former_high_watermark_does_not_commit_new_records_after_a_restart(is_truncated: bool) -> None:
+    world = World(nodes=2, min_insync_replicas=2)
+    world.seed(1, (1, "abc" if is_truncated else "a"))
+    world.seed(2, (1, "a"))
+    world[1].logs.checkpoint({KEY: 3})
+    world.flush(1)
+    world.create_topic(2, 1, isr=(2,), epoch=2)
+    world.controller_responds = False
+    world.run()
+    world.elect(1, isr=(1,))
+    world.produce(1, "x", "y", acks=1)
+    world.advance(200)
+    world.flush(1)
+    assert (world[1].partition().high_watermark, world[1].values()) == (1, ["a", "x", "y"])
+    world.stop(1)
+    world.restart(1)
+    assert world[1].partition().high_watermark == 1
+
+
 def test_coordinator_is_notified_when_its_append_is_committed() -> None:
     from raftkafka.replication.values import HighWatermarkAdvanced
 

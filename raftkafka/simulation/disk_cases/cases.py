@@ -278,7 +278,6 @@ class Case:
     def witnesses(self) -> set[int]:
         """The nodes that must notice if their replica loses records, and make the partition wait. A single replica never waits."""
         assignments = [self.replicas, *(step.node_ids for step in self.steps if isinstance(step, Reassign))]
-        assignments += [(step.node_id,) for step in self.steps if isinstance(step, RestoreStrayLog) and step.damages]
         if self.has_power_failure or min(map(len, assignments)) == 1:
             return set()
         unaware = {step.node_id for step in self.steps if isinstance(step, Damage) and not step.place.is_in_partition}

@@ -154,6 +154,11 @@ class Ledger:
             if transaction.marker is None and transaction.outcome is not Outcome.OPEN:
                 transaction.has_lost_outcome = True
 
+    def forget_witnesses(self) -> None:
+        """Stops requiring the operator's consent to a loss."""
+        self._witnesses = ()
+        self._witnessed.clear()
+
     def forget_open_transactions(self) -> None:
         """Stops checking the open transactions of the original protocol, because their coordinator has lost records.
 

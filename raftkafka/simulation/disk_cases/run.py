@@ -196,6 +196,8 @@ class CaseRun:
 
     def _restore_stray_log(self, step: RestoreStrayLog) -> None:
         self._change_disks(lambda: self._operator.adopt_stray_log(step.node_id))
+        if step.damages:  # The restored log is the only replica, and a single replica never waits.
+            self.ledger.forget_witnesses()
         for damage in step.damages:
             self._perform(damage)
         self._runtime.start([step.node_id])

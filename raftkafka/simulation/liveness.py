@@ -87,7 +87,7 @@ class Liveness:
             world.trace.line("world", phrase("events.skips-core-check"))
             return
         since_us = world.heap.now_us
-        self._require(lambda: self._stuck(core, since_us), core)
+        self._require(lambda: [] if self._has_lost_replicas(core) else self._stuck(core, since_us), core)
 
     def heal_all(self) -> None:
         """Heals all nodes. Raises `Violation` if the cluster does not fully recover."""
@@ -147,9 +147,18 @@ class Liveness:
 
     def _suffices_for(self, core: tuple[str, ...], partition: PartitionRegistration) -> bool:
         live = [node for node in partition.replicas if machine_of(node) in core]
-        needed = min(self.profile.workload.min_insync_replicas, len(partition.replicas))
         damaged = self.world.damage.damaged_replicas().values()
-        return len(live) >= needed and any(node in (*partition.isr, *partition.elr) and node not in damaged for node in live)
+        has_eligible_replica = any(node in (*partition.isr, *partition.elr) and node not in damaged for node in live)
+        return has_eligible_replica and self._has_enough_replicas(core, partition)
+
+    def _has_enough_replicas(self, core: tuple[str, ...], partition: PartitionRegistration) -> bool:
+        needed = min(self.profile.workload.min_insync_replicas, len(partition.replicas))
+        return sum(machine_of(node) in core for node in partition.replicas) >= needed
+
+    def _has_lost_replicas(self, core: tuple[str, ...]) -> bool:
+        """Returns whether a reassignment has taken too many replicas from the core. A delayed request can arrive at any time."""
+        image = newest_image(self.world)
+        return image is not None and not all(self._has_enough_replicas(core, partition) for _, partition in partitions_of(image))
 
     def _kill(self, rest: list[str]) -> None:
         """Kills or pauses the nodes outside the core. Soon after a fault that lost data it only pauses them, since their data may be

@@ -109,6 +109,19 @@ def test_recreated_topic_inherits_nothing() -> None:
     assert (again.log_start_offset, reopened.checkpointed_high_watermark(OTHER_KEY)) == (0, 0)
 
 
+def test_log_that_replaces_the_only_one_of_its_directory_inherits_no_checkpointed_offset() -> None:
+    world = LogWorld()
+    world.append(b"a")
+    world.manager.checkpoint({KEY: 1})
+    world.shut_down_cleanly()
+    world.disk.remove_externally("data/events-0")
+    manager = LogManager(disk=world.disk, log_dirs=["data"])
+    manager.load(0)
+    manager.create(KEY, "events", SMALL, 0, is_new=False)
+    for name in ("recovery-point-offset-checkpoint", "replication-offset-checkpoint"):
+        assert not any(decode_offsets(world.disk.read_file(f"data/{name}")).values())
+
+
 def test_checkpoints_do_not_pile_up_behind_a_slow_disk() -> None:
     world = LogWorld()
     for _ in range(50):

@@ -189,4 +189,5 @@ class LogDirectory:
             self.corrupt_checkpoints.add(name)
             return {}
         self._written[name] = data
+        self._changed[name] = None  # The file may list logs that are gone, even if the directory has no other log.
         return offsets

@@ -84,6 +84,8 @@ def test_seed_with_a_sequel_passes(seed: int) -> None:
         pytest.param(4013337, id="a partition that is restored together with log-bounds"),
         pytest.param(79369005, id="a voter has run with a corrupt directory id, and gets the right one back"),
         pytest.param(769277222, id="a coordinator's verified read ends at an accepted hole"),
+        pytest.param(7000030, id="a checkpointed high watermark beyond a lost end"),
+        pytest.param(7000080, id="the checkpoints of a directory that has lost its only log"),
         pytest.param(249108716, id="a log has lost uncommitted records of an older epoch"),
         pytest.param(249108788, id="a power failure, and a flipped bit in a transaction index"),
         pytest.param(485017707, id="all segments are removed, and come back after a start"),

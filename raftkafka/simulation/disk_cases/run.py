@@ -6,6 +6,7 @@ The checks
   Otherwise it serves what the leader can read, before and after the consent. A leader that starts later may need the consent too.
 - No acknowledged record vanishes without the consent, even if it is destroyed, provided that a node can notice the loss.
 - No aborted, deleted or invented record appears, and a committed record stays committed.
+- No replica keeps a high watermark on disk that would commit the records which reuse lost offsets.
 - No mark of damage outlives the damage: in the end, every replica can lead and passes these checks, also after a restart.
 """
 
@@ -50,7 +51,7 @@ from raftkafka.simulation.disk_cases.recovery import INVARIANT as RECOVERY_WORKS
 from raftkafka.simulation.disk_cases.recovery import Operator
 from raftkafka.simulation.disk_cases.replicas import Replicas
 from raftkafka.simulation.disk_cases.runtime import Runtime, wait_until
-from raftkafka.simulation.disk_cases.stored_logs import BatchId, StoredLog, has_future_log
+from raftkafka.simulation.disk_cases.stored_logs import BatchId, StoredLog, has_future_log, stored_high_watermark
 from raftkafka.simulation.disk_cases.wire import Wire, partitions_in
 from raftkafka.simulation.world import Violation
 
@@ -475,10 +476,24 @@ class CaseRun:
         for offset, reason in (everything.stuck | committed.stuck).items():
             raise Violation(f"{when}, a consumer is stuck at offset {offset}, where it gets {reason}", invariant=RECOVERY_WORKS)
         self.ledger.require_consent(everything.batches, self._leader_log(), when)
+        self._check_stored_high_watermarks(everything.end_offset or 0, when)
         if self._replicas.intact(TOPIC) and TOPIC not in self.consents:
             self.ledger.require_none_deleted(everything.batches, when)
         if not has_open_transactions:
             self.ledger.require_all_committed(committed.batches, self._leader_log(), when)
+
+    def _check_stored_high_watermarks(self, high_watermark: int, when: str) -> None:
+        """Checks that the checkpoint of every replica soon covers only committed records."""
+
+        def claims_more(node_id: int) -> bool:
+            stored = stored_high_watermark(self._runtime.files(node_id), TOPIC)
+            # A transaction may have timed out since the caller's read.
+            return stored > high_watermark and stored > (self.read(reads_committed=False, patience_ms=GLANCE_MS).end_offset or 0)
+
+        node_ids = sorted(set(self._admin.replicas) - self._running_with_damage)
+        if not wait_until(self._runtime, lambda: not any(map(claims_more, node_ids))):
+            text = f"{when}, a replica's checkpoint has a higher high watermark than the leader's, which is {high_watermark}"
+            raise Violation(text, invariant="a checkpoint covers only committed records")
 
     def _check_served(self, when: str, *, patience_ms: int, may_end_early: bool = False) -> tuple[Reading, Reading]:
         """Checks and returns what a `read_uncommitted` and a `read_committed` consumer get, if they seek wherever they are stuck.

@@ -61,7 +61,6 @@ def record_follower_progress(replicas: Replicas, fetched: FetchedPartition, now_
             return None
         _check_bounds(partition, requested.fetch_offset)
         if requested.log_start_offset == NO_REPLICA:  # Such a fetch must not count, even if the replica has been added again since.
-            log.verify_batch(requested.fetch_offset)
             return None
     except ApiError:
         return None
@@ -176,7 +175,11 @@ def _read(
         return
     else:
         start_offset = follower_read_offset(log, offset) if log.damage.holes else offset
-        batches = log.read(start_offset, max_bytes=max_bytes, end_offset=end_offset, at_least_one_batch=at_least_one_batch)
+        # A follower that catches up gets batches that may have been on disk for long, and it cannot verify their offsets and epochs.
+        is_catching_up = context.is_follower and leader is not None and context.replica_id not in leader.isr
+        batches = log.read(
+            start_offset, max_bytes=max_bytes, end_offset=end_offset, at_least_one_batch=at_least_one_batch, verify_all=is_catching_up
+        )
     result.records = batches.records
     result.records_size = batches.size_bytes
     if throttled:

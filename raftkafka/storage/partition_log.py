@@ -436,7 +436,7 @@ class PartitionLog:
         continues at `next_offset`. Raises OFFSET_OUT_OF_RANGE if `start_offset` is outside the log.
 
         A read ends before a hole. In a hole it raises KAFKA_STORAGE_ERROR, unless an operator has accepted the loss of those records.
-        `verify_all` also verifies the batches that this process has written, for a reader that cannot get past a corrupt one.
+        `verify_all` also verifies the batches that this process has written. That costs CPU time, so a reader at the log's end omits it.
         """
         if not self.log_start_offset <= start_offset <= self.log_end_offset:
             raise ApiError(

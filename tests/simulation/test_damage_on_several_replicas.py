@@ -702,3 +702,29 @@ def test_running_leader_finds_the_damage_near_the_start_of_an_epoch(batch: int, 
     cluster.start(3)
     cluster.wait(lambda: cluster.has_logged(2, "log-repaired"))
     assert_replicas_have(cluster, [*VALUES, *(b"record-%d" % (50 + number) for number in range(4))])
+
+
+@pytest.mark.parametrize(("batch", "wrong_offset"), [(3, 9), (3, 1), (1, 9), (0, 2)])
+def test_new_replica_skips_no_record_after_a_corrupt_base_offset_on_the_running_leader(batch: int, wrong_offset: int) -> None:
+    """No later batch contradicts the last one of a response."""
+    cluster = DamagedCluster((1,), min_isr=1)
+    overwrite(0, batch=batch, position=7, data=bytes([wrong_offset]))(cluster.machine(1).disk)
+    cluster.reassign(2)
+    cluster.world.run_for(5_000)
+    assert 1 in cluster.partition.damaged
+    cluster.elect_uncleanly()
+    cluster.wait(lambda: cluster.partition.replicas == (2,))
+    assert_replicas_have(cluster, VALUES[:batch] + VALUES[batch + 1 :])
+
+
+@pytest.mark.parametrize("wrong_offset", [1, 7])
+def test_compacted_follower_keeps_a_record_whose_base_offset_is_corrupt_on_the_running_leader(wrong_offset: int) -> None:
+    cluster = DamagedCluster((1, 2), min_isr=1)
+    cluster.log(2).note_gaps()
+    cluster.stop([2])
+    overwrite(2, batch=1, position=HEADER_SIZE + 8, data=b"?")(cluster.machine(2).disk)
+    overwrite(1, batch=1, position=7, data=bytes([wrong_offset]))(cluster.machine(1).disk)
+    intact = cluster.machine(2).disk.stored_bytes(segment(1))
+    cluster.start(2, run_ms=5_000)
+    assert 1 in cluster.partition.damaged
+    assert cluster.machine(2).disk.stored_bytes(segment(1)) == intact

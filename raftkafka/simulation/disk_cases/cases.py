@@ -27,6 +27,7 @@ class Operation(enum.StrEnum):
     SHORTEN_TO_BATCH = "shorten to a batch boundary"
     FLIP_BIT = "flip a bit in"
     FLIP_HEADER_BIT = "flip a bit in a header of"
+    FLIP_UNCHECKED_BIT = "flip a bit that no checksum covers in"
     ZERO_HEADER = "zero a header of"
     ZERO_BLOCK = "zero a block of"
     COPY_BESIDE = "make a .bak copy of"

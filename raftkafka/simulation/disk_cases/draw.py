@@ -107,6 +107,8 @@ def draw_outages(seed: int) -> Case:
     rng = random.Random(f"{seed}/disk-case")
     if random.Random(f"{seed}/late-commit").random() < 0.04:  # This choice has its own generator, so that saved seeds keep their cases.
         return attrs.evolve(_after_late_commit(_layout(seed, rng), rng), later_steps=_later_steps(rng))
+    if random.Random(f"{seed}/live-leader").random() < 0.06:
+        return attrs.evolve(_behind_running_leader(_layout(seed, rng), rng), later_steps=_later_steps(rng))
     situations: Mapping[Callable[[Case, random.Random], Case], int] = {
         _ordinary: 40,
         _during_reassignment: 16,
@@ -179,6 +181,21 @@ def _during_reassignment(layout: Case, rng: random.Random) -> Case:
         damages = _partition_damages(layout, rng)
         outage = [*_outage(layout, rng, damages), Wait(duration_ms=1_500), move]
     return _case(layout, _without_power_failures([*_history(layout, rng, damages), Action.THROTTLE, *outage]))
+
+
+def _behind_running_leader(layout: Case, rng: random.Random) -> Case:
+    """A new or a damaged replica fetches from a leader that has written a batch itself, and has not noticed that it is corrupt now."""
+    leader, other = rng.sample((1, 2, 3), 2)
+    is_new = rng.random() < 0.6
+    layout = attrs.evolve(layout, node_count=3, replicas=(leader,) if is_new else (leader, other), min_isr=1)
+    # The later batches of a response can show that an earlier one is wrong, so the last one is the hardest.
+    where = rng.choice((rng.random(), rng.uniform(0.97, 1)))
+    flip = Damage(node_id=leader, operation=Operation.FLIP_UNCHECKED_BIT, place=Place.SEGMENT, which=rng.uniform(0.5, 1), where=where)
+    steps = [*_history(layout, rng, ()), MoveLeader(node_id=leader), Write(batch_count=25), *_writes(rng)]
+    if is_new:
+        return _case(layout, [*steps, flip, Reassign(node_ids=(other,))])
+    own = Damage(node_id=other, operation=Operation.FLIP_BIT, place=Place.SEGMENT, which=_which(rng), where=rng.random())
+    return _case(layout, [*steps, Stop(node_ids=(other,), shutdown=Shutdown.GRACEFUL), own, flip, Start(node_ids=(other,))])
 
 
 def _during_compaction(layout: Case, rng: random.Random) -> Case:

@@ -13,6 +13,8 @@ from raftkafka.simulation.disk_cases.stored_logs import HEADER, readable_batches
 
 T = TypeVar("T")
 
+_UNCHECKED_POSITIONS = (7, 7, 11, 15)
+"""The lowest bytes of a batch's base offset (twice), length and leader epoch. A wrong value in these still looks plausible."""
 BLOCK_BYTES = 512
 SUFFIX = ".bak"
 OUTSIDE = "moved"
@@ -201,6 +203,9 @@ def _edited(path: str, data: bytes, damage: Damage) -> tuple[bytes, str]:
         case Operation.FLIP_BIT | Operation.FLIP_HEADER_BIT:
             position = position if damage.operation is Operation.FLIP_BIT else header + low_digits % min(HEADER.size, len(data))
             edited[position] ^= 1 << low_digits % 8
+        case Operation.FLIP_UNCHECKED_BIT:
+            position = header + _UNCHECKED_POSITIONS[low_digits % len(_UNCHECKED_POSITIONS)]
+            edited[position] ^= 1 << low_digits % 7
         case _:
             position, size_bytes = (header, HEADER.size) if damage.operation is Operation.ZERO_HEADER else (position, BLOCK_BYTES)
             edited[position : position + size_bytes] = bytes(min(size_bytes, len(data) - position))

@@ -66,7 +66,7 @@ THROTTLE_BYTES_PER_SECOND = 2_000
 RETENTION_WAIT_MS = 1_500
 SPARE_BYTES = 400
 """The free space of a nearly full disk. It is less than half a segment."""
-CORRUPTIONS = (Operation.FLIP_BIT, Operation.FLIP_HEADER_BIT, Operation.ZERO_HEADER, Operation.ZERO_BLOCK)
+CORRUPTIONS = (Operation.FLIP_BIT, Operation.FLIP_HEADER_BIT, Operation.FLIP_UNCHECKED_BIT, Operation.ZERO_HEADER, Operation.ZERO_BLOCK)
 
 
 class CaseRun:

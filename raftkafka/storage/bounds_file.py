@@ -77,7 +77,8 @@ class LogState(enum.IntEnum):
 class LogBounds(NamedTuple):
     """The offsets that a log holds. `sealed_bytes` is the size of its segments from `start_offset` up to `sealed_end_offset`."""
 
-    start_offset: int = 0
+    min_start_offset: int = 0
+    """The log's `deleted_end_offset`. It is the log start offset if the oldest file is unknown, or if an earlier release wrote the row."""
     end_offset: int = 0
     sealed_end_offset: int = 0
     sealed_bytes: int = 0
@@ -87,6 +88,11 @@ class LogBounds(NamedTuple):
     """The base offset of the oldest segment file, which may be below `start_offset`. Only an operator can have added an older file."""
     last_epoch: int = 0
     """The leader epoch of the last record, or 0 if it is unknown. A diverged log can reach `end_offset`, but not this epoch."""
+
+    @property
+    def start_offset(self) -> int:
+        """The log start offset. It is that of the oldest file if an operator has removed the files before that one."""
+        return self.min_start_offset if self.first_file_offset == UNKNOWN_OFFSET else max(self.min_start_offset, self.first_file_offset)
 
     def without_files(self) -> LogBounds:
         """Returns the bounds that also hold if the records are in other files."""
@@ -128,7 +134,7 @@ class BoundsRow:
         first = self.number * _WORDS_PER_ROW
         self.words[first + _SEALED_BYTES_WORD] = 0
         self.words[first + _INDEX_CHECKSUM_WORD] = 0
-        self.words[first + _START_OFFSET_WORD] = bounds.start_offset
+        self.words[first + _START_OFFSET_WORD] = bounds.min_start_offset
         self.words[first + _END_OFFSET_WORD] = bounds.end_offset
         self.words[first + _LAST_EPOCH_WORD] = bounds.last_epoch
         self.words[first + _SEALED_END_OFFSET_WORD] = bounds.sealed_end_offset

@@ -248,7 +248,7 @@ class PartitionLog:
         sealed_bytes = self._segments.bytes_between(start_offset=self.log_start_offset, end_offset=sealed_end_offset)
         oldest = self._retired[0] if self._retired else self._segments[0]
         return LogBounds(
-            start_offset=self.log_start_offset,
+            min_start_offset=self.deleted_end_offset if self.knows_files else self.log_start_offset,
             end_offset=self.damage.expected_end_offset or self.log_end_offset,
             sealed_end_offset=sealed_end_offset,
             sealed_bytes=sealed_bytes,
@@ -543,7 +543,7 @@ class PartitionLog:
         if offset < self._checkpoint_offset:
             self._remove_checkpoint()
         self._lower_recovery_point(max(segment.base_offset for segment in self._segments if segment.base_offset <= offset))
-        self.bounds_row.write(LogBounds(start_offset=self.log_start_offset))
+        self.bounds_row.write(LogBounds(min_start_offset=self.log_start_offset))
         with _OfflineOnFailure(self):
             end_offset = self._segments.truncate_to(self._disk, offset, disposal)
             if end_offset < lowest_end_offset:  # The removed batch contained the log start offset.
@@ -566,7 +566,7 @@ class PartitionLog:
         self._has_changed = True
         self._remove_checkpoint()
         self._lower_recovery_point(0)
-        self.bounds_row.write(LogBounds(start_offset=max(offset, self.log_start_offset)))
+        self.bounds_row.write(LogBounds(min_start_offset=max(offset, self.log_start_offset)))
         with _OfflineOnFailure(self):
             self.remove_retired(below_offset=self.log_start_offset)  # The new segment may have the same name as one of them.
             self.log_start_offset = self.log_end_offset = offset

@@ -123,6 +123,24 @@ def test_no_flipped_bit_in_a_file_of_the_log_directory_deletes_a_record(name: st
 
 
 @pytest.mark.parametrize("is_clean", [True, False], ids=["stopped", "killed"])
+@pytest.mark.parametrize("wrong_offset", [3, 90])
+def test_corrupt_checkpoint_does_not_turn_a_later_start_into_a_deletion(wrong_offset: int, is_clean: bool) -> None:
+    """The followers would delete the records that an operator has removed only from this replica."""
+    world = filled()
+    world.log.advance_log_start(1)
+    world.shut_down_cleanly()
+    world.disk.remove_externally(world.log.segments[0].log_path)
+    world.restart()
+    start_offset = world.log.log_start_offset
+    assert start_offset > 3
+    if is_clean:
+        world.shut_down_cleanly()
+    world.disk.replace_file(f"data/{LOG_START_OFFSET_FILE}", b"0\n1\nevents 0 %d\n" % wrong_offset)
+    world.restart()
+    assert (world.log.deleted_end_offset, world.log.log_start_offset) == (1, start_offset)
+
+
+@pytest.mark.parametrize("is_clean", [True, False], ids=["stopped", "killed"])
 def test_no_missing_file_of_the_log_directory_brings_deleted_records_back(is_clean: bool) -> None:
     for name in (BOUNDS_FILE, *LISTING_ALL_LOGS, LOG_START_OFFSET_FILE):
         world = filled()

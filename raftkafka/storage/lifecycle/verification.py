@@ -113,8 +113,8 @@ class LogVerification:
         has_deleted_records = bounds.first_file_offset < bounds.start_offset
         has_checksum = directory in self._previous and self._previous[directory].has_checksum
         is_more_reliable = (directory.clean and has_checksum) or directory.has_lost(LOG_START_OFFSET_FILE)
-        if bounds.start_offset < directory.log_start_offsets.get(place, 0) or (has_deleted_records and is_more_reliable):
-            directory.log_start_offsets[place] = bounds.start_offset
+        if bounds.min_start_offset < directory.log_start_offsets.get(place, 0) or (has_deleted_records and is_more_reliable):
+            directory.log_start_offsets[place] = bounds.min_start_offset
 
     def expectation(self, directory: LogDirectory, key: PartitionKey, place: TopicPartition) -> Expectation | None:
         """Returns what a log should contain, or None if logs are not verified."""
@@ -122,7 +122,7 @@ class LogVerification:
             return None
         recorded = self._recorded_bounds(directory, key)
         if self.is_live_copy:
-            bounds = LogBounds(start_offset=0 if recorded is None else recorded.start_offset)
+            bounds = LogBounds(min_start_offset=0 if recorded is None else recorded.start_offset)
         elif recorded is None:
             end_offset = (directory.high_watermarks if directory.clean else directory.recovery_points).get(place, 0)
             last_epoch = max((row.bounds.last_epoch for row in self._previous_rows(key)), default=0)

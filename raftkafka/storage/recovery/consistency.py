@@ -42,7 +42,7 @@ class Expectation:
         restart. The leader epochs are durable up to the recovery point, so they show where the log began. Above the recovery point they
         count only if the first segment is known to have had a predecessor.
         """
-        bounds = self.bounds._replace(start_offset=max(start_offset, self.bounds.start_offset))
+        bounds = self.bounds._replace(min_start_offset=max(start_offset, self.bounds.start_offset))
         is_above_recovery_point = 0 < bounds.end_offset <= bounds.start_offset
         return attrs.evolve(self, bounds=bounds, knows_start=has_predecessor or (self.knows_start and not is_above_recovery_point))
 

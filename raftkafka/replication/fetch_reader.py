@@ -126,8 +126,9 @@ def _read(
     log, offset = partition.log, requested.fetch_offset
     high_watermark = partition.high_watermark
     may_be_deposed = replicas.has_lost_session and not context.is_follower and leader is not None and replicas.may_be_replaced(partition)
-    if may_be_deposed and offset > log.log_end_offset:  # OFFSET_OUT_OF_RANGE would make the consumer reset its position.
-        raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, SESSION_EXPIRED)
+    if offset > log.log_end_offset and (may_be_deposed or _is_out_of_sync(replicas, partition)):
+        # OFFSET_OUT_OF_RANGE would make the consumer reset its position, although the leader may have committed that offset.
+        raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"this replica of {partition} may lack committed records")
     diverging = None if replicas.unsafe_ignore_divergence else diverging_epoch(partition, context, requested)
     if diverging is None:
         _check_bounds(partition, offset)
@@ -188,6 +189,12 @@ def _read(
         result.aborted_transactions = [
             (aborted.producer_id, aborted.first_offset) for aborted in log.aborted_transactions(offset, batches.next_offset)
         ]
+
+
+def _is_out_of_sync(replicas: Replicas, partition: Partition) -> bool:
+    """Returns whether this broker is a follower outside the ISR. A repair may have truncated records that it had served."""
+    registration = replicas.image.partition(partition.key)
+    return partition.leader is None and (registration is None or replicas.node_id not in registration.isr)
 
 
 def _redirects_idle_consumer(replicas: Replicas) -> bool:

@@ -10,6 +10,7 @@ from raftkafka.base.errors import ApiError, CorruptRecord
 from raftkafka.base.ids import PartitionKey
 from raftkafka.broker.components import Components
 from raftkafka.metadata.topics import PartitionRegistration
+from raftkafka.protocol.fetch_codec import FetchPartition, FetchRequestData
 from raftkafka.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     ReassignablePartition,
@@ -17,6 +18,7 @@ from raftkafka.protocol.messages.alter_partition_reassignments import (
 )
 from raftkafka.protocol.messages.create_topics import CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest
+from raftkafka.replication.values import FetchDone
 from raftkafka.simulation.cluster import SimCluster
 from raftkafka.simulation.cluster_queries import all_brokers_are_unfenced, controller_of, newest_image, running_nodes
 from raftkafka.simulation.disk import SimDisk
@@ -124,6 +126,12 @@ class DamagedCluster:
             found += _values_in(read.records)
             offset = read.next_offset
         return found
+
+    def fetch(self, node_id: int, offset: int, done: FetchDone) -> None:
+        """Sends the fetch of a consumer that knows no leader epoch."""
+        request = FetchRequestData(partitions=[FetchPartition(None, self.key.topic_id, 0, offset, 1 << 20)], max_wait_ms=0, min_bytes=0)
+        replicas = self.components(node_id).replicas
+        self._deliver(node_id, lambda now_ms: replicas.fetch(request, version=17, now_ms=now_ms, done=done))
 
     def strays(self, node_id: int) -> bytes:
         """Returns the bytes of the segments that a node has set aside."""

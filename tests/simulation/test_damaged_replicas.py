@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from raftkafka.base.errors import ApiError
+from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE
 from raftkafka.base.rules import BROKEN_RULES_KEY, Rule
 from raftkafka.storage.record_batch import Record, build_batch
@@ -46,6 +46,23 @@ def test_last_leader_is_damaged_after_a_graceful_shutdown(damage: str) -> None:
     cluster.start(1, run_ms=2_000)
     cluster.start(2)
     assert_recovers(cluster, damage=damage)
+
+
+@pytest.mark.parametrize("damage", ["directory removed", "middle segment removed", "last segment removed", "header zeroed"])
+def test_former_leader_makes_no_consumer_reset_its_position_at_any_step_of_the_repair(damage: str) -> None:
+    cluster = DamagedCluster()
+    cluster.stop([1])
+    DAMAGES[damage](cluster.machine(1).disk)
+    cluster.start(1)
+    codes = set()
+
+    def serves_consumer() -> bool:
+        cluster.fetch(1, len(VALUES), lambda reply: codes.add(reply.results[0].error_code))
+        return 1 in cluster.partition.isr and ErrorCode.NONE in codes
+
+    cluster.wait(serves_consumer)
+    assert_recovers(cluster)
+    assert ErrorCode.OFFSET_OUT_OF_RANGE not in codes
 
 
 @pytest.mark.parametrize("damage", [name for name in DAMAGES if name != "disk emptied"])

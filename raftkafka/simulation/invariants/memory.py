@@ -265,6 +265,15 @@ class RaftMemory:
     def majority(self) -> int:
         return len(self.voters) // 2 + 1
 
+    @property
+    def holders(self) -> list[Voter]:
+        """The voters on whose disks all committed entries are durable."""
+        return [voter for voter in self.voters if self.durable_end(voter) >= len(self.committed)]
+
+    @property
+    def has_majority(self) -> bool:
+        return len(self.holders) >= self.majority
+
     def disk_of(self, voter: Voter) -> Disk:
         """Returns the disk that identifies a voter."""
         node_id, directory = voter

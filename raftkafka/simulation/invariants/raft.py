@@ -113,12 +113,10 @@ def majority_holds_committed(view: RaftView, memory: RaftMemory) -> Breach | Non
     Hazard: the majority that elects the next leader is missing committed entries.
     Source: the Raft paper, 5.3; Kafka's RaftEventSimulationTest.
     """
-    end_offset = len(memory.committed)
-    holding = [voter for voter in memory.voters if memory.durable_end(voter) >= end_offset]
-    if len(holding) >= memory.majority:
+    if memory.has_majority:
         return None
     ends = ", ".join(f"n{voter[0]} to {memory.durable_end(voter)}" for voter in memory.voters)
-    text = phrase("violations.durable-on-minority", end_offset=end_offset, count=len(holding))
+    text = phrase("violations.durable-on-minority", end_offset=len(memory.committed), count=len(memory.holders))
     return Breach(text, phrase("violations.durable-logs", ends=ends), str(view))
 
 

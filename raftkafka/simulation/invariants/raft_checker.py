@@ -217,6 +217,9 @@ class RaftChecker:
         committed.extend([None] * (view.high_watermark - len(committed)))  # a snapshot may already have replaced them
         if type(view.role) is Leader and view.high_watermark == len(committed):
             memory.voters = view.voters
+            # The leader may have committed with the former voters, and then appended a change of the voters in the same step.
+            if before is not None and view.last_change >= max(before.log_end_offset, view.high_watermark) and not memory.has_majority:
+                memory.voters = before.voters
         raft.operations_are_atomic(view, log)
         if before is not None:
             raft.commit_own_epoch(before, view)

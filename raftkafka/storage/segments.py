@@ -98,8 +98,12 @@ class SegmentList:
     def replace_all(self, disk: Disk, segment: LogSegment, disposal: Disposal) -> None:
         """Removes all segments, newest first, and makes this segment the only one."""
         self.version += 1
-        while self._segments:
-            remove_segment(disk, self._segments.pop(), disposal)
+        oldest, *later = self._segments
+        for each in reversed(later):
+            remove_segment(disk, each, disposal)
+        if later:  # A power failure that brought back only a later segment would make the log start there for good.
+            disk.fsync(later[0].log_path)
+        remove_segment(disk, oldest, disposal)
         self._segments = [segment]
         self._bases = [segment.base_offset]
         self.active = segment

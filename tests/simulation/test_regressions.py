@@ -587,6 +587,8 @@ def test_regression_with_fixed_plan(name: str) -> None:
         pytest.param("search", 542091900, id="a late DeleteRecords response, after the election of a replica that was fenced"),
         pytest.param("search", 769277317, id="a commit that got NOT_COORDINATOR after its append, and whose transactional id expired"),
         pytest.param("search", 986459047, id="a delayed reassignment that takes a replica from the healed core"),
+        pytest.param("search", 597403531, id="a commit and a new voter in one step"),
+        pytest.param("search", 597403601, id="a power failure just after a repair has removed all segments"),
         pytest.param("search", 312264979, id="a power failure of the last in-sync replica before any node has loaded the metadata"),
     ],
 )

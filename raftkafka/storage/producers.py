@@ -208,9 +208,12 @@ class ProducerStates:
             del batches[0]
         entry.last_timestamp = header.max_timestamp
         self.last_change_offset = last_offset
-        if header.attributes & TRANSACTIONAL_FLAG and entry.transaction_first_offset == NO_OFFSET:
-            entry.transaction_first_offset = base_offset
-            self._ongoing[base_offset] = producer_id
+        if header.attributes & TRANSACTIONAL_FLAG:
+            if entry.transaction_first_offset == NO_OFFSET:
+                entry.transaction_first_offset = base_offset
+                self._ongoing[base_offset] = producer_id
+        elif entry.transaction_first_offset != NO_OFFSET:  # No leader accepts such a batch, so a corrupt header has opened the transaction.
+            self.end_transaction(producer_id, base_offset)
 
     def marker_appended(self, header: BatchHeader, offset: int, marker: EndTransactionMarker) -> AbortedTransaction | None:
         """Updates the state for a marker that was appended at `offset`. Returns the transaction if the marker aborted one."""

@@ -29,11 +29,12 @@ MAX_EMPTY_BATCH_OFFSETS = MAX_RELATIVE_OFFSET // 4
 def end_deleted_transactions(segments: SegmentList, producers: ProducerStates, log_start_offset: int) -> None:
     """Ends the open transactions that have no batch after a hole below the log start offset.
 
-    Their markers may be in that hole, which no repair fetches again. Their outcomes do not matter, because all their records are deleted.
+    No repair fetches that hole again. It may have their markers, or one of its corrupt headers may have opened them. Their outcomes do not
+    matter, because all their records are deleted.
     """
     if not (open_transactions := producers.open_transactions()):
         return
-    passed = (hole for segment in segments for hole in segment.holes if hole.end_offset <= log_start_offset and hole.may_have_markers)
+    passed = (hole for segment in segments for hole in segment.holes if hole.end_offset <= log_start_offset)
     end_offset = max((hole.end_offset for hole in passed), default=0)
     for producer_id, first_offset in open_transactions:
         entry = producers.get(producer_id)

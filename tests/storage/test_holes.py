@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 import struct
-from itertools import count, islice
+from itertools import count, islice, product
 
 import attrs
 import pytest
@@ -318,6 +318,25 @@ def test_corrupt_index_entry_after_a_hole_does_not_reveal_aborted_records(positi
     world.disk.flip_bit(first.transaction_index.path, position)
     world.restart()
     assert [entry.producer_id for entry in world.log.aborted_transactions(0, world.log.log_end_offset)] == [7, 7]
+
+
+def test_no_flipped_bit_in_an_index_entry_after_a_hole_changes_an_outcome() -> None:
+    """No repair replaces the index if the hole is accepted or deleted."""
+    for position, bit in product(range(2, 34), (1, 4, 16)):
+        world = LogWorld(ONE_SEGMENT)
+        world.append(b"unrelated")
+        for sequence in range(9):
+            is_aborted = sequence == 4
+            write_transaction(world, b"%d" % sequence, ControlType.ABORT if is_aborted else ControlType.COMMIT, sequence=sequence)
+        expected, segment = read_committed(world), world.log.segments[0]
+        stop(world, "stopped")
+        world.disk.flip_bit(segment.log_path, HEADER_SIZE + 8)
+        index = world.disk.read_file(segment.transaction_index.path)
+        world.disk.overwrite_externally(segment.transaction_index.path, position, bytes([index[position] ^ bit]))
+        world.restart()
+        assert world.give_up_holes() == [(0, 1)]
+        assert read_committed(world) == expected, (position, bit)
+        assert not [entry for entry in world.log.aborted_transactions(16, 28) if entry.producer_id == 7], (position, bit)
 
 
 def test_restored_segments_need_not_reach_the_former_start_of_the_log() -> None:
@@ -920,6 +939,38 @@ def test_batch_inside_a_record_does_not_replace_that_record_when_its_header_is_l
     world.disk.overwrite_externally(path, position, bytes(HEADER_SIZE))
     world.restart()
     assert world.give_up_holes() == [(1, 2)]
+
+
+@pytest.mark.parametrize("is_deleted_first", [True, False])
+@pytest.mark.parametrize("is_transactional", [True, False])
+def test_no_flipped_bit_in_the_header_of_a_deleted_batch_hides_later_records(is_transactional: bool, is_deleted_first: bool) -> None:
+    for position, bit in product(range(21, HEADER_SIZE), (1, 16)):
+        world = LogWorld(ONE_SEGMENT)
+        for sequence in range(2):
+            start_offset = world.log.log_end_offset
+            world.append(b"%d" % sequence, producer_id=7, producer_epoch=0, base_sequence=sequence, is_transactional=is_transactional)
+            if is_transactional:
+                world.end_transaction(ControlType.COMMIT, producer_id=7)
+        if is_deleted_first:
+            world.log.advance_log_start(start_offset)
+        path = world.log.segments[0].log_path
+        stop(world, "killed")
+        world.disk.overwrite_externally(path, position, bytes([world.disk.read_file(path)[position] ^ bit]))
+        world.restart()
+        world.log.advance_log_start(start_offset)
+        assert read_committed(world) == [b"1"], (position, bit)
+
+
+@pytest.mark.parametrize("is_kept", [True, False])
+def test_power_failure_during_a_repair_does_not_make_the_log_start_later(is_kept: bool) -> None:
+    """Such a replica would never fetch its first records again."""
+    for seed in range(40):
+        world = filled()
+        world.flush()
+        world.log.truncate_to(0, world.log.new_stray_log("a test", world.observed.append) if is_kept else Reason.DAMAGE)
+        world.disk.crash(random.Random(seed))
+        world.restart()
+        assert world.log.log_start_offset == 0, seed
 
 
 @pytest.mark.parametrize("is_deleted_first", [True, False])

@@ -1,11 +1,14 @@
 """Rebuilds the leader epochs, the transaction indexes and the producer state of a log that was scanned at startup.
 
 Up to the first hole, they follow from the batches alone. From there on, the batches no longer tell everything, so the log keeps what its
-files said: every entry of a transaction index, every producer snapshot, and the leader epochs that began in a hole.
+files said: every entry of a transaction index that no intact batch contradicts, every producer snapshot, and the leader epochs that began
+in a hole.
 """
 
 from __future__ import annotations
 
+from bisect import bisect_left
+from collections import defaultdict
 from collections.abc import Generator, Sequence
 
 from raftkafka.base.disk import Disk
@@ -38,6 +41,8 @@ class Replay:
         """The holes since the last batch. Their leader epochs depend on the next one."""
         self._aborts: dict[int, AbortedTransaction] = {}
         """The new entries of the transaction indexes, by the offset of their markers."""
+        self._marker_offsets: dict[int, list[int]] = defaultdict(list)
+        """The offsets of the intact markers, by producer id."""
         self._proved_from_offset = 0
         """An open transaction that began before this offset may have ended in a hole."""
 
@@ -60,8 +65,8 @@ class Replay:
             yield from self._replaying_segment(segment)
             yield SEGMENT_US
         for entry in self._known_aborts:
-            if entry.last_offset >= intact_end_offset:
-                self._aborts[entry.last_offset] = _merged(entry, self._aborts.get(entry.last_offset))
+            if entry.last_offset >= intact_end_offset and (possible := self._possible_part(entry, holes)) is not None:
+                self._aborts[entry.last_offset] = _merged(possible, self._aborts.get(entry.last_offset))
         self._replace_indexes()
         self._assign_hole_epochs(next_epoch=None)
         log.epochs.clear()
@@ -70,6 +75,16 @@ class Replay:
         yield from log.reloading_producers()
         log.damage.lost_commits = yield from finding_lost_commits(log.segments, log.producers)
         log.indexes_rebuilt()
+
+    def _possible_part(self, entry: AbortedTransaction, holes: Sequence[Hole]) -> AbortedTransaction | None:
+        """Returns a stored entry from the producer's previous marker on, or None if the log has another batch in place of its marker."""
+        marker_offsets = self._marker_offsets[entry.producer_id]
+        earlier_count = bisect_left(marker_offsets, entry.last_offset)
+        has_marker = entry.last_offset in marker_offsets[earlier_count : earlier_count + 1]
+        is_in_hole = any(hole.start_offset <= entry.last_offset < hole.end_offset for hole in holes)
+        if not (has_marker or is_in_hole or entry.last_offset >= self._log.log_end_offset):
+            return None
+        return entry._replace(first_offset=max(entry.first_offset, marker_offsets[earlier_count - 1] + 1)) if earlier_count else entry
 
     def _load_snapshot(self, offset: int) -> None:
         """Continues with the producer state that was stored at this offset, if there is one."""
@@ -92,6 +107,8 @@ class Replay:
                 self._assign_hole_epochs(next_epoch=header.partition_leader_epoch)
             if header.partition_leader_epoch != self._epochs.latest_epoch:
                 self._epochs.assign(header.partition_leader_epoch, header.base_offset)
+            if header.is_control:
+                self._marker_offsets[header.producer_id].append(header.last_offset)
             entry = replay_batch(self._producers, segment, position, header)
             if entry is not None:
                 self._aborts[entry.last_offset] = entry._replace(first_offset=max(entry.first_offset, self._proved_from_offset))

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from itertools import product
+
 import attrs
 import pytest
 
 from raftkafka.base.errors import ApiError, CorruptRecord
 from raftkafka.storage.checkpoints import LEADER_EPOCH_FILE, encode_leader_epochs
-from raftkafka.storage.record_batch import LENGTH_OVERHEAD, batches
+from raftkafka.storage.record_batch import HEADER_SIZE, LENGTH_OVERHEAD, ControlType, batches
 from raftkafka.storage.removal import Reason
 from tests.storage.log_world import KEY, SMALL, LogWorld, replicated
 from tests.storage.test_holes import ONE_SEGMENT, VALUES, filled, place_of, stop
@@ -64,6 +66,36 @@ def test_zeros_up_to_a_base_offset_do_not_move_that_batch_to_offset_zero(offset:
     world.restart()
     world.give_up_holes()
     assert world.values() == VALUES[offset + 1 :]
+
+
+def with_open_transaction() -> LogWorld:
+    """Returns a log with two committed transactions, an open one from offset 4 to 11, and a last record that will diverge."""
+    world = LogWorld(ONE_SEGMENT)
+    for sequence in range(10):
+        world.append(b"value", producer_id=7, producer_epoch=0, base_sequence=sequence, is_transactional=True)
+        if sequence < 2:
+            world.end_transaction(ControlType.COMMIT, producer_id=7)
+    world.append(b"diverged", producer_id=8, producer_epoch=0, base_sequence=0)
+    return world
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("offset", [0, 1, 3, 4, 5, 11])
+def test_truncation_derives_no_transaction_from_a_flipped_bit_in_any_header(offset: int) -> None:
+    for byte, bit in product(range(HEADER_SIZE), (1, 16, 32, 128)):
+        world = with_open_transaction()
+        path, position = place_of(world, offset)
+        world.disk.overwrite_externally(path, position + byte, bytes([world.disk.read_file(path)[position + byte] ^ bit]))
+        try:
+            world.log.truncate_to(12, Reason.DIVERGENCE)
+        except ApiError:
+            assert world.log.is_corrupt
+            continue
+        # A first batch without the transactional flag affects no other batch, and a read finds its wrong checksum.
+        first_offset = 5 if (offset, byte, bit) == (4, 22, 16) else 4
+        assert (world.log.producers.open_transactions(), world.log.last_stable_offset(12)) == ([(7, first_offset)], first_offset), byte
+        world.end_transaction(ControlType.ABORT, producer_id=7)
+        assert world.log.last_stable_offset(13) == 13, (byte, bit)
 
 
 def test_older_epoch_checkpoint_does_not_make_the_only_batch_of_the_last_epoch_corrupt() -> None:

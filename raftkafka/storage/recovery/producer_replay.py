@@ -9,9 +9,10 @@ from collections import defaultdict, deque
 from collections.abc import Callable, Generator, Iterable, Iterator
 from itertools import chain
 
+from raftkafka.base.errors import CorruptRecord
 from raftkafka.storage.damage.holes import Hole, may_be_marker
 from raftkafka.storage.index import AbortedTransaction
-from raftkafka.storage.producers import KEPT_BATCHES, ProducerStates
+from raftkafka.storage.producers import KEPT_BATCHES, NO_OFFSET, ProducerStates
 from raftkafka.storage.record_batch import CONTROL_FLAG, BatchHeader, read_end_transaction_marker, validate
 from raftkafka.storage.recovery.segment_scan import BATCH_US, BYTES_PER_US
 from raftkafka.storage.segment import LogSegment
@@ -42,7 +43,8 @@ def replaying_producers(
     A rebuild also calls `write_snapshot` with the base offset of each later segment, as a roll does. The next replay could otherwise start
     before a marker that compaction has removed, and would leave its transaction open.
 
-    Raises `CorruptRecord` if a batch that decides the state is corrupt. It reads only the headers of the other batches.
+    Raises `CorruptRecord` if the offsets are out of order, or if a batch that decides the state is corrupt. It reads only the headers of
+    the other batches.
     """
     batch_count = 0
     for segment in segments:
@@ -51,6 +53,7 @@ def replaying_producers(
         if rebuild_index_from is not None and segment.base_offset > start_offset:
             write_snapshot(segment.base_offset)
         decisive = _DecisiveBatches()
+        next_offset = segment.base_offset
         for item in segment.walk_with_holes(segment.find(start_offset)[0]):
             batch_count += 1
             if batch_count % BATCHES_PER_STEP == 0:
@@ -59,8 +62,12 @@ def replaying_producers(
                 if item.start_offset >= start_offset:
                     replay_hole(producers, item, segment.transaction_index.entries)
                 continue
-            aborted = replay_batch(producers, segment, *item)
-            decisive.note(producers, *item)
+            position, header = item
+            if header.base_offset < next_offset or header.next_offset > segment.next_offset:  # No checksum covers a base offset.
+                raise CorruptRecord(f"{segment.log_path} at position {position}: offset {header.base_offset} is out of order")
+            next_offset = header.next_offset
+            aborted = replay_batch(producers, segment, position, header)
+            decisive.note(producers, position, header)
             if aborted is not None and rebuild_index_from is not None and aborted.last_offset >= rebuild_index_from:
                 segment.transaction_index.append(aborted)
         for position, header in decisive:
@@ -114,15 +121,24 @@ def _may_have_records(segments: SegmentList, producer_id: int, start_offset: int
 
 def replay_batch(producers: ProducerStates, segment: LogSegment, position: int, header: BatchHeader) -> AbortedTransaction | None:
     """Updates the producer state for one batch of a segment. Returns the transaction that it has aborted, if any."""
+    if header.producer_id < 0 and not header.is_transactional:
+        return None
+    marker = None
+    if header.producer_id < 0 or may_be_marker(header) or _leaves_transaction(producers, header):
+        batch = segment.read_batch(position, header)
+        validate(batch)  # One flipped bit turns an abort into a commit, hides a marker, or ends a transaction early.
+        marker = read_end_transaction_marker(batch) if header.is_control else None
     if header.producer_id < 0:
         return None
-    if not header.attributes & CONTROL_FLAG:
+    if not header.is_control:
         producers.appended(header, header.base_offset, header.last_offset)
-        return None
-    batch = segment.read_batch(position, header)
-    validate(batch)  # One flipped bit turns an abort into a commit.
-    marker = read_end_transaction_marker(batch)
     return None if marker is None else producers.marker_appended(header, header.last_offset, marker)
+
+
+def _leaves_transaction(producers: ProducerStates, header: BatchHeader) -> bool:
+    """Returns whether a batch is not transactional, although its producer has an open transaction."""
+    entry = None if header.is_transactional else producers.get(header.producer_id)
+    return entry is not None and entry.transaction_first_offset != NO_OFFSET
 
 
 def replay_hole(producers: ProducerStates, hole: Hole, aborts: Iterable[AbortedTransaction]) -> None:

@@ -276,7 +276,8 @@ class LogSegment:
     def walk(self, position: int = 0) -> Iterator[tuple[int, BatchHeader]]:
         """Yields the position and header of every batch from `position`, which must be the start of a batch.
 
-        If a stored header has an inconsistent max timestamp, the records are read and the yielded header has the true value.
+        Raises `CorruptRecord` at an invalid header, or if the last batch does not end with the file. If a stored header has an
+        inconsistent max timestamp, the records are read and the yielded header has the true value.
         """
         for start, header in self._headers(position):
             if header.max_timestamp < header.base_timestamp:
@@ -319,6 +320,8 @@ class LogSegment:
             if inside == 0:
                 raise CorruptRecord(f"{self.log_path}: the file ends at {position + len(chunk)} instead of {self.size_bytes}")
             position += inside
+        if position != end:  # No checksum covers the length of a batch.
+            raise CorruptRecord(f"{self.log_path}: the batches end at position {position} instead of {end}")
 
     def read_batch(self, position: int, header: BatchHeader) -> bytes:
         """Returns the batch at `position`."""

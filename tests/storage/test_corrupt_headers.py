@@ -98,6 +98,24 @@ def test_truncation_derives_no_transaction_from_a_flipped_bit_in_any_header(offs
         assert world.log.last_stable_offset(13) == 13, (byte, bit)
 
 
+@pytest.mark.parametrize("added_bytes", [256, 1 << 24], ids=["the next batches", "beyond the end"])
+def test_truncation_skips_no_marker_because_of_a_corrupt_length(added_bytes: int) -> None:
+    world = LogWorld(attrs.evolve(ONE_SEGMENT, index_interval_bytes=0))
+    world.append(b"value", producer_id=7, producer_epoch=0, base_sequence=0, is_transactional=True)
+    world.append(b"corrupt")
+    world.end_transaction(ControlType.COMMIT, producer_id=7)
+    for value in (b"x" * 105, b"a", b"b", b"c"):
+        world.append(value)
+    world.append(b"diverged", producer_id=8, producer_epoch=0, base_sequence=0)
+    path, position = place_of(world, 1)
+    length = place_of(world, 2)[1] - position - LENGTH_OVERHEAD
+    assert place_of(world, 4)[1] - place_of(world, 2)[1] == 256
+    world.disk.overwrite_externally(path, position + 8, (length ^ added_bytes).to_bytes(4))
+    with pytest.raises(ApiError):
+        world.log.truncate_to(7, Reason.DIVERGENCE)
+    assert world.log.is_corrupt
+
+
 def test_older_epoch_checkpoint_does_not_make_the_only_batch_of_the_last_epoch_corrupt() -> None:
     world = filled()
     world.log.append_as_follower(replicated(len(VALUES), 3, b"last"))

@@ -127,12 +127,9 @@ def _next_offset(disk: Disk, directory: str, base_offset: int) -> int:
     """Returns the end offset of a `.swap` segment. Raises `CorruptRecord` if the segment is incomplete."""
     segment = LogSegment(disk, directory, base_offset, SWAP_SUFFIX)
     segment.size_bytes = segment.file_size_bytes()
-    last = None
-    end = 0
-    for position, header in segment.walk():
-        last, end = (position, header), position + header.size_bytes
-    if last is None or end != segment.size_bytes:
-        raise CorruptRecord(f"{segment.log_path}: the batches end at {end}, the file at {segment.size_bytes}")
+    last = max(segment.walk(), default=None)
+    if last is None:
+        raise CorruptRecord(f"{segment.log_path} is empty")
     validate(segment.read_batch(*last))
     segment.close()
     return last[1].next_offset

@@ -52,7 +52,7 @@ def replaying_producers(
             continue
         if rebuild_index_from is not None and segment.base_offset > start_offset:
             write_snapshot(segment.base_offset)
-        decisive = _DecisiveBatches()
+        decisive = _DecisiveBatches(segment.next_offset)
         next_offset = segment.base_offset
         for item in segment.walk_with_holes(segment.find(start_offset)[0]):
             batch_count += 1
@@ -78,14 +78,24 @@ def replaying_producers(
 
 
 class _DecisiveBatches:
-    """The batches of a segment that the producer state depends on: the last ones of each producer, and the first of its transaction."""
+    """The batches of a segment that the producer state depends on.
 
-    def __init__(self) -> None:
+    Those are the last ones of each producer, the first of its transaction, and each batch before a gap in the offsets. A corrupt length
+    causes such a gap if it leads to a later batch.
+    """
+
+    def __init__(self, end_offset: int) -> None:
+        self._end_offset = end_offset
         self._recent: dict[int, deque[tuple[int, BatchHeader]]] = defaultdict(lambda: deque(maxlen=KEPT_BATCHES))
         self._opening: dict[int, tuple[int, BatchHeader]] = {}
+        self._before_gaps: dict[int, tuple[int, BatchHeader]] = {}
+        """The batches at whose end offsets no other batch begins, by that offset."""
 
     def note(self, producers: ProducerStates, position: int, header: BatchHeader) -> None:
         """Takes note of a batch that `producers` has just replayed."""
+        self._before_gaps.pop(header.base_offset, None)
+        if header.next_offset != self._end_offset:
+            self._before_gaps[header.next_offset] = (position, header)
         entry = producers.get(header.producer_id)
         if entry is not None and not header.is_control:
             self._recent[header.producer_id].append((position, header))
@@ -93,7 +103,7 @@ class _DecisiveBatches:
                 self._opening[header.producer_id] = (position, header)
 
     def __iter__(self) -> Iterator[tuple[int, BatchHeader]]:
-        return chain(self._opening.values(), *self._recent.values())
+        return chain(self._before_gaps.values(), self._opening.values(), *self._recent.values())
 
 
 def end_compacted_transactions(segments: SegmentList, producers: ProducerStates) -> None:

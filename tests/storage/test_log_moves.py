@@ -389,3 +389,20 @@ def test_appends_during_the_flush_of_a_copy_start_no_further_flushes() -> None:
     finish_move(world)
     assert world.where == "b"
     assert world.found() == world.values
+
+
+@pytest.mark.parametrize("loses_power", [False, True])
+def test_moved_log_without_records_keeps_its_offsets(loses_power: bool) -> None:
+    for seed in range(10):
+        world = World(seed)
+        world.append()
+        world.log.truncate_fully_and_start_at(14, Reason.DIVERGENCE)
+        world.manager.move(PLACE, "b" if world.where == "a" else "a")
+        finish_move(world)
+        assert world.moved == 1
+        if loses_power:
+            world.disk.crash(world.rng)
+        else:
+            world.disk.kill()
+        world.start()
+        assert (world.log.log_start_offset, world.log.log_end_offset, world.log.damage.is_in_doubt) == (14, 14, False)

@@ -104,6 +104,7 @@ class LogMoves:
             config=log.config,
             log_start_offset=log.first_batch_offset(),
         )
+        copy.segments.active.create_file()  # If the log has no records, only this file tells a later startup where it begins.
         move = self._moves[log.key] = LogMove(log=log, copy=copy, target=target, generation=generation, generation_path=generation_path)
         self._observe(observed("log-move-began", partition=f"{log.topic}-{log.partition}", source=log.directory, target=path))
         return move

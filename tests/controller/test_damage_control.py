@@ -71,6 +71,16 @@ def test_consent_stays_with_each_damaged_replica_until_it_is_repaired() -> None:
     assert world.partition("t").marks == ((1, Mark.MAY_SET_ASIDE),)
 
 
+def test_consent_does_not_cover_a_replica_that_is_down() -> None:
+    """The status cannot list what that replica would lose."""
+    world = with_topic(1, 2)
+    report(world, 1)
+    report(world, 2)
+    world.kill(1)
+    world.call(ElectLeadersRequest(election_type=1, topic_partitions=None, timeout_ms=0))
+    assert dict(world.partition("t").marks) == {1: Mark.DAMAGED, 2: Mark.LOSS_ACCEPTED}
+
+
 def test_unclean_election_accepts_no_loss_that_a_live_replica_may_repair() -> None:
     world = with_topic(1, 2)
     request = ElectLeadersRequest(election_type=1, topic_partitions=None, timeout_ms=0)

@@ -106,13 +106,17 @@ class _Elections:
         self.changes[key] = change
 
     def _awaiting_consent(self, key: PartitionKey, partition: PartitionRegistration) -> Sequence[NodeId]:
-        """Returns the damaged replicas that no live replica can repair, if the partition has a leader."""
+        """Returns the live damaged replicas that no other live replica can repair, if the partition has a leader.
+
+        The operator cannot have seen what a replica that is down would lose, so that replica needs its own consent.
+        """
         if partition.leader == NO_NODE:
             return ()
+        live_replicas = list(filter(self._changer.may_lead(partition), partition.replicas))
+        damaged = [node_id for node_id in partition.damaged if node_id in live_replicas]
         if partition.leader not in partition.damaged:
-            return [node_id for node_id in partition.damaged if self._logs.awaits_consent(node_id, key)]
-        live_replicas = filter(self._changer.may_lead(partition), partition.replicas)
-        return partition.damaged if all(node_id in partition.damaged for node_id in live_replicas) else ()
+            return [node_id for node_id in damaged if self._logs.awaits_consent(node_id, key)]
+        return damaged if len(damaged) == len(live_replicas) else ()
 
     def _is_satisfied(self, partition: PartitionRegistration) -> bool:
         if self._election is Election.PREFERRED:

@@ -155,11 +155,13 @@ def log_matching(
     """
     known_batches = memory.batches
     for batch in new:
+        if has_holes and previous is not None and previous.next_offset < batch.base_offset:
+            previous = None
         known = known_batches.setdefault((batch.base_offset, batch.epoch), (batch, previous))
         if known[0] != batch:
             text = phrase("violations.logs-differ", name=view.name, offset=batch.base_offset, epoch=batch.epoch)
             return Breach(text, str(known[0]), f"n{view.node_id}: {batch}")
-        if previous is not None and not (has_holes and previous.next_offset < batch.base_offset):
+        if previous is not None:
             if known[1] is None:
                 known_batches[batch.base_offset, batch.epoch] = (batch, previous)
             elif known[1] != previous:

@@ -37,7 +37,7 @@ from raftkafka.storage.checkpoints import GENERATION_FILE, LEADER_EPOCH_FILE, OF
 from raftkafka.storage.cleaner import swap as cleaner_swap
 from raftkafka.storage.damage.holes import Hole
 from raftkafka.storage.damage.lost_commits import LostCommit, placed_commits
-from raftkafka.storage.damage.markers import covering_batches, end_deleted_transactions, known_markers, marker_of
+from raftkafka.storage.damage.markers import covering_batches, known_markers, marker_of, pass_deleted_holes
 from raftkafka.storage.damage.state import LogDamage
 from raftkafka.storage.flushing import FlushPlan, FlushState
 from raftkafka.storage.index import MAX_RELATIVE_OFFSET, OFFSET_ENTRY_BYTES, AbortedTransaction
@@ -657,7 +657,7 @@ class PartitionLog:
     def _update_holes(self) -> None:
         with _OfflineOnFailure(self):
             self.damage.update(start_offset=self.log_start_offset, end_offset=self.log_end_offset)
-        end_deleted_transactions(self._segments, self.producers, self.log_start_offset)
+        pass_deleted_holes(self._segments, self.producers, self.log_start_offset)
 
     def _lower_recovery_point(self, offset: int) -> None:
         """Lowers the recovery point before a truncation. Otherwise recovery would trust rewritten data that is not durable.
@@ -791,7 +791,7 @@ class PartitionLog:
             rebuild_index_from=rebuild_index_from,
             write_snapshot=self._write_snapshot,
         )
-        end_deleted_transactions(self._segments, self.producers, self.log_start_offset)
+        pass_deleted_holes(self._segments, self.producers, self.log_start_offset)
         if self.has_gaps:
             end_compacted_transactions(self._segments, self.producers)
 

@@ -92,13 +92,15 @@ class ProducerEntry:
 class ProducerStates:
     """The state of all producers of one log."""
 
-    __slots__ = ("_entries", "_ongoing", "_unreplicated", "last_change_offset", "snapshot_end_offset")
+    __slots__ = ("_entries", "_ongoing", "_unreplicated", "deleted_hole_end_offset", "last_change_offset", "snapshot_end_offset")
 
     def __init__(self) -> None:
         self._entries: dict[int, ProducerEntry] = {}
         self._ongoing: dict[int, int] = {}  # first offset -> producer id
         self._unreplicated: dict[int, int] = {}  # first offset -> offset of the marker
         self.last_change_offset = NO_OFFSET
+        self.deleted_hole_end_offset = 0
+        """The end of the last hole below the log start offset. A producer without a later batch may have had batches in it."""
         self.snapshot_end_offset = 0
         """The end of the loaded snapshot. `first_unstable_offset` does not know the transactions whose markers are below it."""
 
@@ -135,7 +137,7 @@ class ProducerStates:
         verdict = decisions.check_sequence(base_sequence=sequence, last_sequence=last_sequence, recent_batches=recent)
         if verdict == "duplicate" and recent:
             return next((batch for batch in recent if (batch.base_sequence, batch.last_sequence) == (sequence, last_sequence)), recent[-1])
-        if verdict == "append" or entry.producer_epoch == NO_PRODUCER_EPOCH:
+        if verdict == "append" or entry.producer_epoch == NO_PRODUCER_EPOCH or self._may_skip_deleted_hole(recent, sequence):
             if entry.transaction_first_offset != NO_OFFSET and not header.attributes & TRANSACTIONAL_FLAG:
                 raise ApiError(
                     ErrorCode.INVALID_TXN_STATE,
@@ -153,6 +155,10 @@ class ProducerStates:
             f"Invalid sequence number for new epoch of producer {header.producer_id}: {header.producer_epoch} (request epoch), "
             f"{sequence} (seq. number), {entry.producer_epoch} (current producer epoch)",
         )
+
+    def _may_skip_deleted_hole(self, recent: Sequence[AppendedBatch], sequence: int) -> bool:
+        """Returns whether the batches between a producer's last known one and this sequence number may have been in a deleted hole."""
+        return bool(recent) and recent[-1].last_offset < self.deleted_hole_end_offset and sequence > recent[-1].last_sequence
 
     def check_epoch(self, header: BatchHeader) -> None:
         """Rejects a batch from a producer that a newer epoch has fenced."""
@@ -300,7 +306,7 @@ class ProducerStates:
         self._ongoing.clear()
         self._unreplicated.clear()
         self.last_change_offset = NO_OFFSET
-        self.snapshot_end_offset = 0
+        self.deleted_hole_end_offset = self.snapshot_end_offset = 0
 
     def encode(self) -> bytes:
         """Returns the content of a snapshot file. Like Apache Kafka's, it holds only the last batch of each producer."""

@@ -1083,3 +1083,56 @@ def test_active_segment_without_its_time_index_keeps_its_max_timestamp() -> None
     world.disk.remove_externally(world.log.segments.active.time_index.path)
     world.restart()
     assert world.log.segments.active.max_timestamp == 9_000
+
+
+def test_deleted_hole_does_not_put_a_producer_out_of_order() -> None:
+    world = LogWorld(ONE_SEGMENT)
+    for sequence in range(3):
+        world.append(b"value", producer_id=7, producer_epoch=0, base_sequence=sequence)
+    path, position = place_of(world, 2)
+    stop(world, "killed")
+    world.disk.flip_bit(path, position + HEADER_SIZE + 8)
+    world.restart()
+    world.log.advance_log_start(3)
+    assert world.append(b"value", producer_id=7, producer_epoch=0, base_sequence=1).duplicate
+    assert world.append(b"next", producer_id=7, producer_epoch=0, base_sequence=3).base_offset == 3
+    with pytest.raises(ApiError, match="Out of order"):
+        world.append(b"gap", producer_id=7, producer_epoch=0, base_sequence=5)
+
+
+def test_deletion_keeps_a_transaction_open_whose_remaining_batch_is_corrupt() -> None:
+    world = LogWorld(ONE_SEGMENT)
+    for sequence in range(2):
+        write_transaction(world, b"value", None, sequence=sequence)
+    places = [place_of(world, offset) for offset in (0, 2)]
+    stop(world, "killed")
+    for path, position in places:
+        world.disk.flip_bit(path, position + HEADER_SIZE + 8)
+    world.restart()
+    world.log.advance_log_start(1)
+    assert world.log.last_stable_offset(4) == 1
+
+
+def test_batch_with_a_corrupt_offset_delta_holds_the_last_stable_offset_back() -> None:
+    world = LogWorld(ONE_SEGMENT)
+    world.append(b"a", b"b", b"c", b"d", producer_id=7, producer_epoch=0, base_sequence=0, is_transactional=True)
+    world.append(b"unrelated")
+    path, position = place_of(world, 0)
+    stop(world, "killed")
+    world.disk.overwrite_externally(path, position + 26, b"\2")
+    world.restart()
+    assert world.log.damage.holes[0].batches, "a consumer can get this batch"
+    assert world.log.last_stable_offset(5) == 0
+
+
+@pytest.mark.parametrize("first_zero", [17, 21, 22, 23, 43, 53])
+def test_commit_marker_that_ends_in_zeros_does_not_let_the_next_abort_reach_back(first_zero: int) -> None:
+    world = LogWorld(ONE_SEGMENT)
+    path, position = place_of(world, write_transaction(world, b"committed", ControlType.COMMIT, sequence=0))
+    size_bytes = world.log.size_bytes - position
+    write_transaction(world, b"aborted", ControlType.ABORT, sequence=1)
+    stop(world, "killed")
+    world.disk.overwrite_externally(path, position + first_zero, bytes(size_bytes - first_zero))
+    world.restart()
+    assert world.give_up_holes() == [(2, 3)]
+    assert read_committed(world) == [b"committed"]

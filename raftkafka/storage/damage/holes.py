@@ -6,6 +6,9 @@ import attrs
 
 from raftkafka.storage.record_batch import NO_SEQUENCE, BatchHeader
 
+_MARKER_SIZES = range(78, 88)
+"""The sizes of a transaction marker. The cleaner makes it longer when it sets a delete horizon, which becomes the base timestamp."""
+
 
 @attrs.frozen(kw_only=True)
 class Hole:
@@ -35,7 +38,8 @@ class Hole:
 
     @property
     def may_have_markers(self) -> bool:
-        return not self.headers or any(map(may_be_marker, self.headers))
+        """Whether a transaction marker may have been in the hole. Only the size of a corrupt batch can rule that out."""
+        return not self.headers or any(header.size_bytes in _MARKER_SIZES for header in self.headers)
 
 
 def may_be_marker(header: BatchHeader) -> bool:

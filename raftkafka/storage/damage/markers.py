@@ -26,19 +26,21 @@ from raftkafka.storage.segments import SegmentList
 MAX_EMPTY_BATCH_OFFSETS = MAX_RELATIVE_OFFSET // 4
 
 
-def end_deleted_transactions(segments: SegmentList, producers: ProducerStates, log_start_offset: int) -> None:
-    """Ends the open transactions that have no batch after a hole below the log start offset.
+def pass_deleted_holes(segments: SegmentList, producers: ProducerStates, log_start_offset: int) -> None:
+    """Corrects the state of the producers that have no batch after a hole below the log start offset. No repair fetches that hole again.
 
-    No repair fetches that hole again. It may have their markers, or one of its corrupt headers may have opened them. Their outcomes do not
-    matter, because all their records are deleted.
+    It may have their last batches or their markers, or one of its corrupt headers may have opened a transaction. So their transactions
+    end. The outcomes do not matter, because all their records are deleted.
     """
-    if not (open_transactions := producers.open_transactions()):
-        return
-    passed = (hole for segment in segments for hole in segment.holes if hole.end_offset <= log_start_offset)
-    end_offset = max((hole.end_offset for hole in passed), default=0)
-    for producer_id, first_offset in open_transactions:
+    holes = [hole for segment in segments for hole in segment.holes]
+    end_offset = max((hole.end_offset for hole in holes if hole.end_offset <= log_start_offset), default=0)
+    producers.deleted_hole_end_offset = max(producers.deleted_hole_end_offset, end_offset)
+    in_later_holes = {header.producer_id for hole in holes if hole.end_offset > end_offset for header in hole.batches}
+    for producer_id, first_offset in producers.open_transactions():
         entry = producers.get(producer_id)
-        if entry is not None and max([first_offset, *(batch.last_offset for batch in entry.batches)]) < end_offset:
+        if entry is None or producer_id in in_later_holes:
+            continue
+        if max([first_offset, *(batch.last_offset for batch in entry.batches)]) < end_offset:
             producers.end_transaction(producer_id, end_offset - 1)
 
 

@@ -157,7 +157,7 @@ def replay_hole(producers: ProducerStates, hole: Hole, aborts: Iterable[AbortedT
     A consumer may get a corrupt batch, so its transaction must hold the last stable offset back like any other. The batch changes no
     producer epoch or sequence number, because a wrong one would lock its producer out.
     """
-    known: dict[int, BatchHeader | AbortedTransaction] = {header.last_offset: header for header in hole.headers}
+    known: dict[int, BatchHeader | AbortedTransaction] = {header.last_offset: header for header in hole.batches}
     known |= {entry.last_offset: entry for entry in aborts if hole.start_offset <= entry.last_offset < hole.end_offset}
     for offset, item in sorted(known.items()):
         if isinstance(item, AbortedTransaction):

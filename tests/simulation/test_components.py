@@ -38,6 +38,10 @@ def test_compacted_log_recovers(seed: int) -> None:
     SEARCHES["log"].run(seed, NO_RULES)
 
 
+def test_moved_log_without_records_survives_a_power_failure() -> None:
+    SEARCHES["log"].run(300103563, NO_RULES)
+
+
 def test_deleted_records_stay_deleted_after_two_shutdowns_and_a_power_failure() -> None:
     SEARCHES["log"].run(70692521, NO_RULES)
 

@@ -10,6 +10,7 @@ from raftkafka.simulation.disk import DiskFull, SimDisk
 from raftkafka.simulation.disk_cases.cases import (
     Action,
     Damage,
+    DeleteRecords,
     MoveLogs,
     Operation,
     Place,
@@ -64,7 +65,7 @@ def test_seeds_cover_every_choice() -> None:
     assert {len({step.node_id for step in case.steps if isinstance(step, Damage)}) for case in cases} >= {1, 2, 3}
     last_starts = {tuple(step.node_ids for step in case.steps if isinstance(step, Start))[-3:] for case in cases}
     assert {((1,), (2,), (3,)), ((3,), (2,), (1,)), ()} <= last_starts
-    assert {type(step) for step in steps} >= {Undo, MoveLogs, Reassign, RestoreStrayLog, WriteUncommitted}
+    assert {type(step) for step in steps} >= {DeleteRecords, Undo, MoveLogs, Reassign, RestoreStrayLog, WriteUncommitted}
     assert set(steps) >= set(Action)
     assert any(case.is_compacted for case in cases)
 

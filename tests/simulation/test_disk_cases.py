@@ -22,7 +22,7 @@ from raftkafka.simulation.disk_cases.cases import (
     Wait,
     Write,
 )
-from raftkafka.simulation.disk_cases.draw import draw_case, draw_outages
+from raftkafka.simulation.disk_cases.draw import draw_case, draw_outages, draw_with_sequel
 from raftkafka.simulation.disk_cases.run import CaseRun
 from raftkafka.simulation.disk_cases.simulated import run_case, run_seed
 
@@ -57,8 +57,8 @@ def test_seed_passes(seed: int) -> None:
 
 @pytest.mark.parametrize("seed", [1179, 2951, 1000602, 1000786, 3015823, 3037155])
 def test_seed_with_a_sequel_passes(seed: int) -> None:
-    assert draw_case(seed) != draw_outages(seed)
-    run_seed(seed)
+    assert draw_with_sequel(seed) != draw_outages(seed)
+    run_case(draw_with_sequel(seed))
 
 
 @pytest.mark.parametrize(
@@ -100,6 +100,17 @@ def test_seed_with_a_sequel_passes(seed: int) -> None:
     ],
 )
 def test_seed_that_once_failed(seed: int) -> None:
+    run_case(draw_with_sequel(seed))
+
+
+@pytest.mark.parametrize(
+    "seed",
+    [
+        pytest.param(9200232, id="a corrupt index entry after a deleted hole"),
+        pytest.param(9200477, id="a corrupt header that keeps a transaction open"),
+    ],
+)
+def test_seed_of_a_replay_passes(seed: int) -> None:
     run_seed(seed)
 
 

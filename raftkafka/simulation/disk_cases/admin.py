@@ -12,6 +12,7 @@ from raftkafka.protocol.messages.alter_partition_reassignments import (
 )
 from raftkafka.protocol.messages.alter_replica_log_dirs import AlterReplicaLogDir, AlterReplicaLogDirsRequest, AlterReplicaLogDirTopic
 from raftkafka.protocol.messages.create_topics import CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
+from raftkafka.protocol.messages.delete_records import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from raftkafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from raftkafka.protocol.messages.describe_failures import AWAITS_CONSENT, HOLES_ARE_SERVED, DescribeFailuresRequest, NotableLog
 from raftkafka.protocol.messages.describe_producers import DescribeProducersRequest, ProducerState, TopicRequest
@@ -27,6 +28,7 @@ from raftkafka.simulation.world import Violation
 PREFERRED, UNCLEAN = 0, 1
 """The election types of ElectLeaders."""
 TOPIC_RESOURCE, BROKER_RESOURCE = 2, 4
+DESCRIBE_PRODUCERS = DescribeProducersRequest(topics=[TopicRequest(name=TOPIC, partition_indexes=[0])])
 COMPACTION = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": 0.01, "delete.retention.ms": 500}
 
 
@@ -63,6 +65,13 @@ class Admin:
         del self.topic_ids[topic]
         request = DeleteTopicsRequest(topics=[DeleteTopicState(name=topic)], timeout_ms=REQUEST_TIMEOUT_MS)
         wait_until(self._wire.runtime, lambda: self._wire.send_to_any(ApiKey.DELETE_TOPICS, request) and not self._wire.find_leader(topic))
+
+    def delete_records(self, end_offset: int) -> bool:
+        """Requests the deletion of the topic's records below an offset. Returns whether all running replicas have confirmed it."""
+        topics = [DeleteRecordsTopic(name=TOPIC, partitions=[DeleteRecordsPartition(partition_index=0, offset=end_offset)])]
+        request = DeleteRecordsRequest(topics=topics, timeout_ms=REQUEST_TIMEOUT_MS // 2)
+        response = self._wire.send_to_leader(TOPIC, ApiKey.DELETE_RECORDS, request)
+        return response is not None and not error_of(response.topics[0].partitions[0])
 
     def configure(self, name: str, value: object, *, topic: str = "") -> None:
         """Sets a config of a topic, or the default of all brokers."""
@@ -156,10 +165,15 @@ class Admin:
         request = ElectLeadersRequest(election_type=election_type, topic_partitions=partitions, timeout_ms=REQUEST_TIMEOUT_MS)
         self._wire.send_to_any(ApiKey.ELECT_LEADERS, request)
 
+    def producers_in_transactions(self, node_id: int) -> set[int]:
+        """Returns the ids of the producers that have an open transaction according to one replica. The request reads no batch."""
+        response = self._wire.send(node_id, ApiKey.DESCRIBE_PRODUCERS, DESCRIBE_PRODUCERS)
+        producers = response.topics[0].partitions[0].active_producers if response else ()
+        return {each.producer_id for each in producers if each.current_txn_start_offset >= 0}
+
     def open_transactions(self) -> list[ProducerState]:
         """Returns the producers that have an open transaction in the partition, according to its leader."""
-        request = DescribeProducersRequest(topics=[TopicRequest(name=TOPIC, partition_indexes=[0])])
-        result = self._wire.retry(TOPIC, ApiKey.DESCRIBE_PRODUCERS, request, lambda response: response.topics[0].partitions[0])
+        result = self._wire.retry(TOPIC, ApiKey.DESCRIBE_PRODUCERS, DESCRIBE_PRODUCERS, lambda response: response.topics[0].partitions[0])
         return [each for each in (result.active_producers if result else ()) if each.current_txn_start_offset >= 0]
 
     def abort(self, producer: ProducerState) -> None:

@@ -106,6 +106,16 @@ class EndTransaction:
 
 
 @attrs.frozen(kw_only=True)
+class DeleteRecords:
+    """Deletes this `share` of the leader's acknowledged batches, if the partition has a leader. Their segments stay on disk."""
+
+    share: float
+
+    def __str__(self) -> str:
+        return f"delete the oldest {self.share:.0%} of the records"
+
+
+@attrs.frozen(kw_only=True)
 class MoveLeader:
     node_id: int
 
@@ -227,6 +237,7 @@ Step = (
     Write
     | WriteUncommitted
     | EndTransaction
+    | DeleteRecords
     | MoveLeader
     | Backup
     | Stop

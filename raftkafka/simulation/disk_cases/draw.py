@@ -20,6 +20,7 @@ from raftkafka.simulation.disk_cases.cases import (
     Backup,
     Case,
     Damage,
+    DeleteRecords,
     EndTransaction,
     MoveLeader,
     MoveLogs,
@@ -92,6 +93,16 @@ _REMOVALS = (Operation.REMOVE, Operation.MOVE_AWAY, Operation.MOVE_BESIDE, Opera
 
 def draw_case(seed: int) -> Case:
     """Returns the case of a seed."""
+    rng = random.Random(f"{seed}/deletion")
+    if rng.random() < 0.1:
+        return attrs.evolve(_before_replay(_layout(seed, rng), rng), later_steps=_later_steps(rng))
+    case = draw_with_sequel(seed)
+    can_delete = _is_within_topic(case) and not case.is_compacted
+    return _with_deletion(case, rng) if can_delete and rng.random() < 0.3 else case
+
+
+def draw_with_sequel(seed: int) -> Case:
+    """Returns the case of a seed, without the choices that can add DeleteRecords."""
     case = draw_outages(seed)
     rng = random.Random(f"{seed}/sequel")
     has_fixed_places = not any(isinstance(step, Reassign | RestoreStrayLog) or step is Action.FILL_DISKS for step in case.steps)
@@ -198,6 +209,29 @@ def _behind_running_leader(layout: Case, rng: random.Random) -> Case:
     return _case(layout, [*steps, Stop(node_ids=(other,), shutdown=Shutdown.GRACEFUL), own, flip, Start(node_ids=(other,))])
 
 
+def _before_replay(layout: Case, rng: random.Random) -> Case:
+    """Bits flip in the headers that one replica replays, because it truncates an uncommitted tail or was killed.
+
+    The log has one segment, so that no producer snapshot of a roll covers the damage.
+    """
+    node_id = rng.choice(layout.replicas)
+    layout = attrs.evolve(layout, segment_bytes=1 << 16)
+    steps = [*_history(layout, rng, ()), *_writes(rng)]
+
+    def flip(operation: Operation, place: Place = Place.SEGMENT) -> Damage:
+        return Damage(node_id=node_id, operation=operation, place=place, where=rng.random())
+
+    if len(layout.replicas) > layout.min_isr and rng.random() < 0.7:  # A start after a graceful shutdown verifies no batch.
+        steps += [MoveLeader(node_id=node_id), WriteUncommitted(node_id=node_id, batch_count=1)]
+        steps += [Stop(node_ids=(node_id,), shutdown=Shutdown.GRACEFUL), Action.WAIT_UNTIL_HEALTHY, Write(batch_count=1)]
+        steps += [flip(rng.choice((Operation.FLIP_HEADER_BIT, Operation.FLIP_UNCHECKED_BIT)))]
+    else:  # No repair replaces a deleted batch, so several flips do not hide each other.
+        steps += [DeleteRecords(share=rng.uniform(0.5, 1)), Stop(node_ids=(node_id,), shutdown=Shutdown.KILL)]
+        steps += [flip(Operation.FLIP_HEADER_BIT) for _ in range(rng.randint(1, 3))]
+        steps += [flip(Operation.FLIP_BIT, Place.TRANSACTION_INDEX)]
+    return _case(layout, [*steps, Start(node_ids=(node_id,))])
+
+
 def _during_compaction(layout: Case, rng: random.Random) -> Case:
     """Every replica has every tombstone and marker before it stops, because the others may remove those while it is down."""
     backoff_ms = rng.choice((100, 1_000, 2_000))
@@ -266,6 +300,15 @@ def _with_second_outage(case: Case, rng: random.Random) -> Case:
     """New damage meets what the first recovery has left, such as accepted holes, stray logs and logs that were fetched again."""
     outage = _later_outage(case, rng)
     return _case(case, [*case.steps, Action.RECOVER, Write(batch_count=rng.choice((1, 5, 12))), *outage])
+
+
+def _with_deletion(case: Case, rng: random.Random) -> Case:
+    """Deletes records shortly before the first damage, or at any later step. No repair replaces what is below the log start offset."""
+    first_damage = next((index for index, step in enumerate(case.steps) if isinstance(step, Damage)), len(case.steps))
+    last_write = max(index for index, step in enumerate(case.steps[:first_damage]) if isinstance(step, Write))
+    index = rng.choice((last_write + 1, rng.randint(first_damage, len(case.steps))))
+    deletion = DeleteRecords(share=rng.choice((rng.random(), rng.uniform(0.8, 1))))
+    return _case(case, [*case.steps[:index], deletion, *case.steps[index:]])
 
 
 def _later_outage(case: Case, rng: random.Random) -> list[Step]:

@@ -73,6 +73,8 @@ class Ledger:
         """Every batch that was sent, by its checksum."""
         self._acknowledged: set[BatchId] = set()
         self._acknowledged_before_damage: set[BatchId] = set()
+        self._deleted: set[BatchId] = set()
+        """The batches that a user has deleted. An operator can put them back without the markers that a broker has removed since."""
 
     # What the producers do
 
@@ -93,6 +95,12 @@ class Ledger:
             transaction.last_offset = base_offset
             if transaction.first_offset is None:
                 transaction.first_offset = base_offset
+
+    def deleted(self, end_offset: int) -> None:
+        """Stops checking the batches below an offset, because a user has requested their deletion."""
+        self.release(lambda batch_id: batch_id[0] < end_offset)
+        self._deleted.update(each for each in self._acknowledged if each[0] < end_offset)
+        self._acknowledged -= self._deleted
 
     # What happens to the disks
 
@@ -239,7 +247,8 @@ class Ledger:
 
     def require_none_aborted(self, received: Iterable[Batch], when: str) -> None:
         """Checks what a `read_committed` consumer has received. It cannot recognize a batch whose producer id is corrupt."""
-        uncommitted = [batch for batch in received if self._has_outcome(batch.crc, Outcome.ABORTED, Outcome.OPEN)]
+        undeleted = (batch for batch in received if batch.id not in self._deleted)
+        uncommitted = [batch for batch in undeleted if self._has_outcome(batch.crc, Outcome.ABORTED, Outcome.OPEN)]
         if aborted := [batch.id for batch in uncommitted if any(each.producer_id == batch.producer_id for each in self.transactions)]:
             text = f"{when}, a read_committed consumer receives the batches at {offsets_of(aborted)}, which no producer has committed"
             raise Violation(text, invariant="no aborted record appears")

@@ -41,6 +41,8 @@ class Replicas:
         self._recovery_points: dict[int, dict[str, int]] = {}
         """The end of the fsynced data by topic, for each node that is down after a power failure."""
         self._ever_stored: dict[str, set[BatchId]] = {topic: set() for topic in TOPICS}
+        self._deleted: set[BatchId] = set()
+        """The batches that every replica knows to be deleted. Damage to them does not count."""
         self._has_given_up_records = False
         self._coordinator_used_partial_state = False
         """Whether the transaction coordinator has written while it lacked records. Its new records then override those that come back."""
@@ -56,6 +58,16 @@ class Replicas:
 
     def note_write(self) -> None:
         self._stale.update(self._stop_order)
+
+    def note_deletion(self, end_offset: int) -> None:
+        """Takes note that every replica has deleted the topic's records below an offset."""
+        self._deleted.update(each for each in self._ever_stored[TOPIC] | readable_ids(self.read(TOPIC)) if each[0] < end_offset)
+        self._ever_stored[TOPIC] -= self._deleted
+
+    def note_restoration(self) -> None:
+        """Takes note that a stray log has become the log of a new topic. Its deleted batches are served again."""
+        self._ever_stored[TOPIC] |= self._deleted
+        self._deleted.clear()
 
     def note_stop(self, node_ids: Collection[int], shutdown: Shutdown) -> None:
         if shutdown is not Shutdown.POWER_FAILURE and self._case.min_isr == 1:
@@ -100,7 +112,7 @@ class Replicas:
         self._coordinator_used_partial_state |= has_new_state and self.may_have_lost_records(TRANSACTION_STATE)
         self.after_damage = after
         for topic in TOPICS:
-            self._ever_stored[topic] |= readable_ids(before[topic])
+            self._ever_stored[topic] |= readable_ids(before[topic]) - self._deleted
             if unprotected := list(filter(self._may_lead_without_comparison, self._recovery_points)):
                 self._power_loss_offsets[topic] = min(self._truncation_offset(node_id, topic) for node_id in unprotected)
                 self._first_power_loss_offsets.setdefault(topic, self._power_loss_offsets[topic])
@@ -161,7 +173,7 @@ class Replicas:
         self._has_given_up_records = self.may_have_lost_records(TOPIC)
         self.uncommitted.clear()
         self._with_apparent_hole.clear()
-        self._ever_stored[TOPIC] = readable_ids(self.read(TOPIC))
+        self._ever_stored[TOPIC] = readable_ids(self.read(TOPIC)) - self._deleted
 
     def may_have_lost_records(self, topic: str) -> bool:
         """Returns whether a batch is missing from every replica, or a power failure may have lost one."""

@@ -28,6 +28,7 @@ from raftkafka.simulation.disk_cases.cases import (
     Backup,
     Case,
     Damage,
+    DeleteRecords,
     EndTransaction,
     MoveLeader,
     MoveLogs,
@@ -44,7 +45,7 @@ from raftkafka.simulation.disk_cases.cases import (
     WriteUncommitted,
 )
 from raftkafka.simulation.disk_cases.consumer import Consumer, Reading
-from raftkafka.simulation.disk_cases.ledger import Ledger, readable_ids
+from raftkafka.simulation.disk_cases.ledger import Ledger, Outcome, readable_ids
 from raftkafka.simulation.disk_cases.operations import Disks
 from raftkafka.simulation.disk_cases.producers import Producer, ProducerFailed, TransactionalProducer
 from raftkafka.simulation.disk_cases.recovery import INVARIANT as RECOVERY_WORKS
@@ -64,6 +65,7 @@ MAX_CONSENTS = 9
 """Each topic may need one for its end, one for its holes and one for corruption that a later read finds, and one topic needs them twice."""
 THROTTLE_BYTES_PER_SECOND = 2_000
 RETENTION_WAIT_MS = 1_500
+LOG_START_CHECKPOINT_WAIT_MS = 300
 SPARE_BYTES = 400
 """The free space of a nearly full disk. It is less than half a segment."""
 CORRUPTIONS = (Operation.FLIP_BIT, Operation.FLIP_HEADER_BIT, Operation.FLIP_UNCHECKED_BIT, Operation.ZERO_HEADER, Operation.ZERO_BLOCK)
@@ -96,6 +98,8 @@ class CaseRun:
         """The batches that a leader lacked at a consent. A follower keeps those before its own hole, and later damage needs new consent."""
         self._expired_below: dict[int, int] = {}
         """The log start offset at which retention has left each replica."""
+        self._deleted_below = 0
+        """The highest offset of a DeleteRecords request."""
         self._may_expire_again = False
         """Whether a replica has lost its file `restored-segments`. It then looks like a follower that has missed the deletion."""
         self._assigned: Collection[int] = case.node_ids
@@ -165,6 +169,8 @@ class CaseRun:
                 self._replicas.uncommitted.update(self._producer.write_uncommitted() for _ in range(step.batch_count))
             case EndTransaction():
                 self._transactional[step.producer].end(commits=step.commits)
+            case DeleteRecords():
+                self._delete_records(step.share)
             case MoveLeader():
                 self._admin.move_leader(step.node_id)
                 self._admin.require_health(f"after node {step.node_id} became the leader")
@@ -195,7 +201,21 @@ class CaseRun:
             case _:
                 assert_never(step)
 
+    def _delete_records(self, share: float) -> None:
+        offsets = sorted(base_offset for base_offset, _ in self._leader_log().ids & self.ledger.expected)
+        if not offsets:
+            return
+        end_offset = offsets[int(share * len(offsets))]
+        self._say(f"    below offset {end_offset}")
+        self._deleted_below = max(self._deleted_below, end_offset)
+        self.ledger.deleted(end_offset)
+        is_healthy = len(self._wire.running()) == self.case.node_count and not self._admin.problem()
+        if self._admin.delete_records(end_offset) and is_healthy:
+            self._runtime.sleep(LOG_START_CHECKPOINT_WAIT_MS)
+            self._replicas.note_deletion(end_offset)
+
     def _restore_stray_log(self, step: RestoreStrayLog) -> None:
+        self._replicas.note_restoration()
         self._change_disks(lambda: self._operator.adopt_stray_log(step.node_id))
         if step.damages:  # The restored log is the only replica, and a single replica never waits.
             self.ledger.forget_witnesses()
@@ -292,10 +312,26 @@ class CaseRun:
 
     def _recover_and_check(self) -> None:
         self.recover()
+        if not any(map(self._may_have_lost, TOPICS)):
+            self._check_open_transactions()
         self._restart_if_damage_is_unnoticed()
         if self._may_have_lost(TRANSACTION_STATE):
             self.ledger.forget_open_transactions()
         self._check_reads("after the recovery", has_open_transactions=True)
+
+    def _check_open_transactions(self) -> None:
+        """Checks that no replica keeps a transaction open that has ended, or that has never begun.
+
+        This precedes the first read from the log's start, which would find a corrupt batch and have the wrong state repaired.
+        """
+        may_be_open = {each.producer_id for each in self.ledger.transactions if each.outcome in (Outcome.OPEN, Outcome.UNKNOWN)}
+
+        def mistaken_replicas() -> list[int]:
+            return [node_id for node_id in self._admin.replicas if self._admin.producers_in_transactions(node_id) - may_be_open]
+
+        if not wait_until(self._runtime, lambda: not mistaken_replicas() or self._admin.problem()):
+            text = f"the replicas on the nodes {mistaken_replicas()} are in sync, but have an open transaction that no producer has"
+            raise Violation(text, invariant="a transaction keeps its outcome")
 
     def _release_unavoidable_losses(self) -> None:
         """Accepts what a power failure loses, and what a reassignment deletes before any broker can know of the damage."""
@@ -426,7 +462,8 @@ class CaseRun:
             transactions = self.ledger.transactions_at(hanging.current_txn_start_offset)
             has_corrupt_producer_id = all(each.producer_id != hanging.producer_id for each in self.ledger.transactions)
             has_lost_outcome = any(each.has_lost_outcome for each in transactions)
-            if not (has_corrupt_producer_id or has_lost_outcome or self._may_have_lost(TRANSACTION_STATE)):
+            is_from_hole = has_corrupt_producer_id and self._may_have_lost(TOPIC)
+            if not (is_from_hole or has_lost_outcome or self._may_have_lost(TRANSACTION_STATE)):
                 text = f"the transaction at offset {hanging.current_txn_start_offset} hangs, although a replica had proof of its outcome"
                 raise Violation(text, invariant="a transaction keeps its outcome")
             self._say(f"abort the hanging transaction at offset {hanging.current_txn_start_offset}")
@@ -453,7 +490,8 @@ class CaseRun:
             start_offset, expected = logs[node_id].start_offset, self._replicas.after_damage[TOPIC][node_id].start_offset
             # A running cleaner writes a removed segment again. After a consent, a replica that was damaged starts where the leader does.
             is_explained = node_id in self._silently_damaged if start_offset < expected else TOPIC in self.consents
-            if start_offset != expected and not is_explained:
+            is_deleted = max(start_offset, expected) <= self._deleted_below
+            if start_offset != expected and not (is_explained or is_deleted):
                 text = f"the intact replica on node {node_id} started at offset {expected}, and now starts at {start_offset}"
                 raise Violation(text, invariant="an intact replica keeps its start")
 

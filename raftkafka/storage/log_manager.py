@@ -208,6 +208,7 @@ class LogManager:
         self.verification.is_live_copy = self._running.is_copy_of_running_node
         self.was_shut_down = self._running.was_shut_down()
         self.verification.was_killed = self._running.is_from_this_boot()
+        self.verification.expects_files = self._running.has_written_bounds()
         epochs = list(dict.fromkeys(directory.clean_broker_epoch for directory in self.placement.directories))
         if len(epochs) == 1 and epochs[0] is not None and not self._running.is_copy_of_running_node:
             self.previous_broker_epoch = epochs[0]

@@ -185,18 +185,22 @@ def test_log_is_incomplete_if_its_assigned_directory_is_gone(directory_id: Direc
     assert (key in world.manager.verification.incomplete) == is_incomplete
 
 
+@pytest.mark.parametrize("is_old_release", [False, True])
 @pytest.mark.parametrize("checkpoint", ["intact", "empty", "missing"])
-def test_clean_shutdown_proves_a_log_complete_only_with_a_record_of_its_end(checkpoint: str) -> None:
+def test_clean_shutdown_proves_a_log_complete_only_with_a_record_of_its_end(checkpoint: str, is_old_release: bool) -> None:
+    """The high watermark lags on a follower. So its checkpoint suffices only for a release that has written nothing better."""
     world = filled()
     world.manager.verification.reported()
     world.shut_down_cleanly()
+    if is_old_release:
+        world.disk.remove_externally(f"data/{RUNNING_FILE}")
     world.disk.remove_externally(f"data/{BOUNDS_FILE}")
     if checkpoint == "empty":
         world.disk.shorten_externally(f"data/{HIGH_WATERMARK_FILE}", 0)
     elif checkpoint == "missing":
         world.disk.remove_externally(f"data/{HIGH_WATERMARK_FILE}")
     world.restart()
-    assert (KEY in world.manager.verification.incomplete) == (checkpoint != "intact")
+    assert (KEY in world.manager.verification.incomplete) == (checkpoint != "intact" or not is_old_release)
 
 
 def test_log_is_incomplete_after_a_start_that_could_not_record_its_bounds() -> None:

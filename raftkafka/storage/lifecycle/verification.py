@@ -64,6 +64,8 @@ class LogVerification:
         """The partitions whose logs may lack records, until the controller knows about them."""
         self.was_killed = False
         """Whether the previous process left its running marker during this boot."""
+        self.expects_files = False
+        """Whether the previous process was of a release that writes `log-bounds`."""
         self.is_copy = False
         """Whether the files are a copy, such as a restored backup."""
         self.is_live_copy = False
@@ -266,6 +268,8 @@ class LogVerification:
             return None
         if self._current(directory) is not None:  # A process that is killed while it creates a log leaves it empty and without a row.
             return f"{BOUNDS_FILE} does not list the log" if log.log_end_offset else None
+        if directory.clean and self.expects_files:  # The checkpoints end at the high watermark, which lags on a follower.
+            return f"{BOUNDS_FILE} is missing or corrupt"
         if directory.clean:
             return f"neither {BOUNDS_FILE} nor {HIGH_WATERMARK_FILE} is readable" if directory.has_lost(HIGH_WATERMARK_FILE) else None
         if self.was_killed:

@@ -116,6 +116,10 @@ class RunningMarker:
         epochs = {marker.broker_epoch if self._is_same_boot(marker) or self._unsafe_ignore_reboot else NOTHING_KNOWN for marker in markers}
         return epochs.pop() if len(epochs) == 1 and not self.is_copy else NOTHING_KNOWN
 
+    def has_written_bounds(self) -> bool:
+        """Returns whether the previous process has written `log-bounds`, as every release does whose markers have `stamps`."""
+        return any(marker.stamps is not None for marker in self._markers.values())
+
     def was_shut_down(self) -> bool:
         """Returns whether the last registered process shut down gracefully. A later start may have removed its clean shutdown markers."""
         return all(directory.clean or self._markers.get(directory, _Marker()).is_stopped for directory in self._directories())

@@ -96,6 +96,7 @@ def test_seed_with_a_sequel_passes(seed: int) -> None:
         pytest.param(153381516, id="a reassignment removes the last copy of records that were given up"),
         pytest.param(153381896, id="a corrupt producer id opens a transaction on a later leader"),
         pytest.param(403095131, id="a lost end comes back after its abort markers were written again"),
+        pytest.param(373817989, id="a follower's last batch is corrupt after a graceful shutdown, and log-bounds is missing"),
         pytest.param(412290730, id="a backup replaces a corrupt segment of the running leader"),
     ],
 )
@@ -108,9 +109,11 @@ def test_seed_that_once_failed(seed: int) -> None:
     [
         pytest.param(9200232, id="a corrupt index entry after a deleted hole"),
         pytest.param(9200477, id="a corrupt header that keeps a transaction open"),
+        pytest.param(373817597, id="a transactional producer whose last batches are in a deleted hole"),
+        pytest.param(373817614, id="damage to deleted batches that an operator has restored"),
     ],
 )
-def test_seed_of_a_replay_passes(seed: int) -> None:
+def test_seed_with_a_deletion_passes(seed: int) -> None:
     run_seed(seed)
 
 

@@ -65,7 +65,7 @@ class Replicas:
         self._ever_stored[TOPIC] -= self._deleted
 
     def note_restoration(self) -> None:
-        """Takes note that a stray log has become the log of a new topic. Its deleted batches are served again."""
+        """Takes note that an operator has restored a stray log or old segments. The deleted batches in them are served again."""
         self._ever_stored[TOPIC] |= self._deleted
         self._deleted.clear()
 
@@ -108,6 +108,8 @@ class Replicas:
         for node_id, log in after[TOPIC].items():
             if self._leaves_apparent_hole(node_id, before=before[TOPIC][node_id], after=log):
                 self._with_apparent_hole.add(node_id)
+            if log.start_offset < before[TOPIC][node_id].start_offset:
+                self.note_restoration()
         has_new_state = bool(readable_ids(before[TRANSACTION_STATE]) - self._ever_stored[TRANSACTION_STATE])
         self._coordinator_used_partial_state |= has_new_state and self.may_have_lost_records(TRANSACTION_STATE)
         self.after_damage = after

@@ -423,9 +423,11 @@ class CaseRun:
                 self._perform(step)
             except ProducerFailed as failure:
                 self._say(f"    {failure}")
+                has_deleted_hole = self._deleted_below > 0 and bool(self._silently_damaged)  # No repair replaces such a hole.
+                may_have_lost_state = has_deleted_hole or any(map(self._may_have_lost, TOPICS))
                 if self._running_with_damage:
                     self._restart_damaged_processes()
-                elif step.producer is not None and step.producer not in failed and any(map(self._may_have_lost, TOPICS)):
+                elif step.producer is not None and step.producer not in failed and may_have_lost_state:
                     failed.add(step.producer)
                 elif step.producer is None or not (self._may_have_lost(TRANSACTION_STATE) and self._regains_epoch(step.producer)):
                     raise Violation(f"a producer cannot continue: {failure}", invariant=RECOVERY_WORKS) from None

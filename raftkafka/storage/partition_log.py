@@ -310,6 +310,8 @@ class PartitionLog:
         marker: EndTransactionMarker | None = None
         if header.producer_id >= 0:
             if origin is AppendOrigin.CLIENT:
+                if self.damage.holes and (offset := self.damage.offset_of_corrupt_copy(header)) is not None:
+                    raise _unreadable_first_copy(offset)
                 known = self._checked(header)
                 if known is not None:
                     return self._duplicate(known, len(records))
@@ -931,7 +933,7 @@ class PartitionLog:
 
     def _duplicate(self, known: AppendedBatch, size_bytes: int) -> AppendResult:
         if self.damage.hole_at(known.base_offset) is not None:
-            raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"The first copy of this batch, at offset {known.base_offset}, cannot be read")
+            raise _unreadable_first_copy(known.base_offset)
         # Like Apache Kafka, this reports the batch's timestamp as the append time, whatever the timestamp type of the topic.
         return AppendResult(
             known.base_offset, known.last_offset, known.timestamp, True, size_bytes, self.log_start_offset, has_producer_id=True
@@ -940,6 +942,11 @@ class PartitionLog:
     def _want_flush(self) -> None:
         if self.on_flush_wanted is not None:
             self.on_flush_wanted(self)
+
+
+def _unreadable_first_copy(offset: int) -> ApiError:
+    """Returns the retriable error for the retry of a batch in a hole. It may be lost, and another replica may still have it."""
+    return ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"The first copy of this batch, at offset {offset}, cannot be read")
 
 
 class _OfflineOnFailure:

@@ -453,6 +453,24 @@ def test_retry_of_a_batch_in_a_hole_is_not_acknowledged() -> None:
         world.append(b"value", **producer)
 
 
+@pytest.mark.parametrize("byte", [20, 50, 56, HEADER_SIZE + 8], ids=["checksum", "producer id", "sequence", "value"])
+def test_retry_of_a_corrupt_batch_waits_until_its_loss_is_accepted(byte: int) -> None:
+    """No producer snapshot covers the batch, and an intact replica that is down may have it."""
+    world = LogWorld(ONE_SEGMENT)
+    producer = {"producer_id": 7, "producer_epoch": 0, "base_sequence": 0}
+    world.append(b"value", **producer)
+    world.append(b"unrelated")
+    stop(world, "killed")
+    world.disk.flip_bit(world.log.segments.active.log_path, byte)
+    world.restart()
+    with pytest.raises(ApiError, match="first copy of this batch"):
+        world.append(b"value", **producer)
+    world.append(b"other", producer_id=70, producer_epoch=0, base_sequence=0)
+    world.give_up_holes()
+    world.append(b"value", **producer)
+    assert world.values() == [b"unrelated", b"other", b"value"]
+
+
 @pytest.mark.parametrize(
     ("how", "outcome"), [("killed", ControlType.ABORT), ("stopped", ControlType.ABORT), ("stopped", ControlType.COMMIT)]
 )

@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from raftkafka.base.disk import Disk
 from raftkafka.storage.bounds_file import LogBounds
 from raftkafka.storage.damage.holes import Hole
+from raftkafka.storage.record_batch import BatchHeader
 from raftkafka.storage.segments import SegmentList
 
 ACCEPTED_LOSS_FILE = "accepted-loss"
@@ -87,6 +88,17 @@ class LogDamage:
     def hole_at(self, offset: int) -> Hole | None:
         """Returns the hole that contains `offset`, or None."""
         return next((hole for hole in self.holes if hole.start_offset <= offset < hole.end_offset), None)
+
+    def offset_of_corrupt_copy(self, batch: BatchHeader) -> int | None:
+        """Returns the offset at which an unaccepted hole seems to have this idempotent batch, or None.
+
+        Either the checksum or the producer's fields of that copy may be the corrupt part.
+        """
+        for header in (header for hole in self.unaccepted_holes for header in hole.batches):
+            has_same_producer = (header.producer_id, header.producer_epoch) == (batch.producer_id, batch.producer_epoch)
+            if header.crc == batch.crc or (has_same_producer and header.base_sequence == batch.base_sequence):
+                return header.base_offset
+        return None
 
     def expect_end(self, bounds: LogBounds) -> None:
         """Records where the log had ended before it lost its last records. Empty bounds mean that none are missing."""

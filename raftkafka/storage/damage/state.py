@@ -73,8 +73,8 @@ class LogDamage:
 
     @property
     def may_hide_records(self) -> bool:
-        """Whether the log has a hole, and bytes that no read returns. Those may be the hole's records, and a copy does not get them."""
-        return bool(self.holes) and any(hole.has_bytes for segment in self._segments for hole in segment.holes)
+        """Whether the log has bytes that no read returns. They may be the records of a present or former hole, which a copy lacks."""
+        return any(hole.has_bytes for segment in self._segments for hole in segment.holes)
 
     @property
     def needs_scan(self) -> bool:

@@ -56,6 +56,10 @@ class Replicas:
         """Returns what is readable on each replica, without what it must truncate after a power failure."""
         return {node_id: self._read(node_id, topic) for node_id in self._case.node_ids}
 
+    def read_as_stored(self) -> Logs:
+        """Returns the topic's logs with every batch whose records are intact, even if its leader epoch is corrupt."""
+        return {node_id: read_log(self._runtime.files(node_id), TOPIC, self._topic_ids[TOPIC]) for node_id in self._case.node_ids}
+
     def note_write(self) -> None:
         self._stale.update(self._stop_order)
 

@@ -506,8 +506,7 @@ class CaseRun:
                 break
             self.recover()
         self._release_forgotten_batches()
-        logs = self._replicas.read(TOPIC)
-        self.ledger.require_kept(logs, when)
+        self.ledger.require_kept(self._replicas.read_as_stored(), when)
         everything, committed = self._check_served(when, patience_ms=self._runtime.patience_ms)
         # A lost marker can open a transaction just after a gap that compaction has left. No batch then leads to the last stable offset.
         stable_offsets = [batch.base_offset for batch in self._leader_log().batches if batch.base_offset < (committed.end_offset or 0)]

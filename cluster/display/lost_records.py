@@ -50,15 +50,17 @@ def holes_report(view: ClusterView, logs: Logs, *, everything: bool) -> str:
     lines = []
     for partition in view.partitions:
         damaged = {node_id: log for node_id, log in logs.get(partition.key, {}).items() if log.holes}
-        lines += [f"warning: {partition.id}: node {node_id} cannot read {_ranges(log.holes)}." for node_id, log in damaged.items()]
+        for node_id, log in damaged.items():
+            lines.append(f"warning: {partition.id}: node {node_id} cannot read {_ranges(log.holes, everything=everything)}.")
         if damaged and partition.leader_id >= 0:
             lines[-1] += f" {_prospect(view, partition, damaged)}"
     return "\n".join(_bounded(lines, everything=everything))
 
 
-def _ranges(ranges: Sequence[UnreadableOffsets]) -> str:
-    texts = dict.fromkeys(_offsets(each.start_offset, each.end_offset) for each in ranges)
-    return f"{_noun(sum(each.end_offset - each.start_offset for each in ranges))} {listed(list(texts))}"
+def _ranges(ranges: Sequence[UnreadableOffsets], *, everything: bool = False) -> str:
+    texts = list(dict.fromkeys(_offsets(each.start_offset, each.end_offset) for each in ranges))
+    offset_count = sum(each.end_offset - each.start_offset for each in ranges)
+    return f"{_noun(offset_count)} {', '.join(texts) if everything else listed(texts)}"
 
 
 def _prospect(view: ClusterView, partition: PartitionView, damaged: Mapping[int, NotableLog]) -> str:

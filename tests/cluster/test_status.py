@@ -17,7 +17,7 @@ import pytest
 from raftkafka.base.program import program
 from raftkafka.base.texts import phrase
 from raftkafka.cluster.display import log_causes
-from raftkafka.cluster.display.lost_records import unclean_election_report
+from raftkafka.cluster.display.lost_records import holes_report, unclean_election_report
 from raftkafka.cluster.display.status import describe, status_of
 from raftkafka.cluster.display.topics_screen import MAX_LINES, partitions_report, waiting_report
 from raftkafka.cluster.layout import ClusterLayout, new_layout, save_layout
@@ -113,6 +113,15 @@ def test_loss_of_a_damaged_leader_includes_the_older_records_of_a_damaged_follow
     output = unclean_election_report(layout, view, {damaged.key: {1: leader, 2: follower}}, everything=False)
     assert "the offsets 25 to 29" in output
     assert "also lacks the offsets 0 to 14, whose records move to a stray log on node 2" in output
+
+
+def test_full_status_lists_every_hole() -> None:
+    damaged = attrs.evolve(partition("orders", 0, (1,)), replicas=(1,))
+    view = attrs.evolve(HEALTHY, partitions=(damaged,)).snapshot().view
+    holes = [UnreadableOffsets(start_offset=offset, end_offset=offset + 1) for offset in range(0, 14, 2)]
+    logs = {damaged.key: {1: NotableLog(end_offset=40, holes=holes)}}
+    assert "the offsets 0, 2, 4, 6, 8 and 2 more." in holes_report(view, logs, everything=False)
+    assert "the offsets 0, 2, 4, 6, 8, 10, 12." in holes_report(view, logs, everything=True)
 
 
 def test_report_does_not_suggest_starting_a_running_node(layout: ClusterLayout) -> None:

@@ -99,6 +99,8 @@ def test_seed_with_a_sequel_passes(seed: int) -> None:
         pytest.param(373817989, id="a follower's last batch is corrupt after a graceful shutdown, and log-bounds is missing"),
         pytest.param(373818640, id="a move of a repaired log whose overlapped segment has the last intact copy of a batch"),
         pytest.param(996727397, id="a follower fetches a last batch again whose leader epoch is corrupt on the killed leader"),
+        pytest.param(996727635, id="a quorum recovery that forgets the replacement of a leader without power"),
+        pytest.param(9307297, id="an undo that rolls the metadata log of every voter back"),
         pytest.param(412290730, id="a backup replaces a corrupt segment of the running leader"),
     ],
 )

@@ -43,8 +43,8 @@ class Disks:
 
     def __init__(self, files_of: Callable[[int], Files]) -> None:
         self.changes: list[Change] = []
-        self.with_other_identity: set[int] = set()
-        """The nodes whose `meta.properties` an undo has changed. The quorum may know them by a corrupt directory id, like a new disk."""
+        self.harmed_by_undo: set[int] = set()
+        """The nodes from which an undo has taken newer metadata, or the corrupt directory id by which the quorum may know them."""
         self._files_of = files_of
         self._backups: dict[int, dict[str, bytes]] = {}
 
@@ -70,14 +70,15 @@ class Disks:
         for change in reversed(list(changes)):
             self.changes.remove(change)
             files = self._files_of(change.node_id)
-            identity = _contents(files, META_PROPERTIES)
+            identity, metadata_bytes = _contents(files, META_PROPERTIES), _metadata_bytes(files)
             files.remove(change.path)
             if change.moved_to is not None and files.below(change.moved_to):
                 files.move(change.moved_to, change.path)
             else:
                 _write_all(files, change.former_contents)
-            if identity and identity != _contents(files, META_PROPERTIES):
-                self.with_other_identity.add(change.node_id)
+            has_other_identity = identity and identity != _contents(files, META_PROPERTIES)
+            if has_other_identity or _metadata_bytes(files) < metadata_bytes:
+                self.harmed_by_undo.add(change.node_id)
 
     def _source(self, damage: Damage) -> Contents:
         """Returns the files among which an operation selects."""
@@ -211,6 +212,10 @@ def _edited(path: str, data: bytes, damage: Damage) -> tuple[bytes, str]:
             edited[position : position + size_bytes] = bytes(min(size_bytes, len(data) - position))
     at_byte = "" if batch is None else f" (its byte {position - header})"
     return bytes(edited), f"at byte {position} of {len(data)}{of_batch}{at_byte}"
+
+
+def _metadata_bytes(files: Files) -> int:
+    return sum(map(len, _contents(files, METADATA_LOG).values()))
 
 
 def _pick(candidates: Sequence[T], which: float) -> T:

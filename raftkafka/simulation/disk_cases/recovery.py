@@ -16,6 +16,7 @@ from raftkafka.simulation.disk_cases.runtime import META_PROPERTIES, METADATA_LO
 from raftkafka.simulation.disk_cases.simulated_files import SimulatedFiles
 from raftkafka.simulation.disk_cases.wire import Wire, partitions_in
 from raftkafka.simulation.world import Violation
+from raftkafka.storage.recovery.running_marker import RUNNING_FILE, mark_as_copy
 
 INVARIANT = "the advised recovery works"
 MAX_REMEDIES = 6
@@ -136,10 +137,10 @@ class Operator:
         """Repairs the metadata logs, if the voters that still have an intact one are no majority."""
         changes = [change for change in self._disks.changes if _destroys_metadata(change)]
         untrusted = {change.node_id for change in self._disks.changes if change.is_whole_backup or change in changes}
-        untrusted |= self._disks.with_other_identity
-        if not (changes or self._disks.with_other_identity) or self._case.node_count - len(untrusted) > self._case.node_count // 2:
+        untrusted |= self._disks.harmed_by_undo
+        if not (changes or self._disks.harmed_by_undo) or self._case.node_count - len(untrusted) > self._case.node_count // 2:
             return False
-        self._disks.with_other_identity.clear()
+        self._disks.harmed_by_undo.clear()
         self._say("stop all nodes")
         self._runtime.stop(self._case.node_ids, Shutdown.KILL)
         if not self._run_recover_quorum():
@@ -167,6 +168,9 @@ class Operator:
             return False
         self._say(f"recover the quorum with the log of node {directories[plan.source]}. {plan.describe_loss()}")
         recover(disk, plan)
+        for node_id in self._case.node_ids:
+            mark_as_copy(disk, f"{node_id}/{LOG_DIR}")
+            self._runtime.files(node_id).write(f"{LOG_DIR}/{RUNNING_FILE}", copies.read(f"{node_id}/{LOG_DIR}/{RUNNING_FILE}"))
         for directory in plan.targets:
             node_id = directories[directory]
             self._replace_metadata(node_id, {path.removeprefix(f"{node_id}/"): copies.read(path) for path in copies.below(directory)})

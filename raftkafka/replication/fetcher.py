@@ -34,6 +34,8 @@ FIRST_BACKOFF_MS = 5
 """The first backoff after a failure, which doubles up to `fetch_backoff_ms`. It is short because a new leader may not yet know of its
 election.
 """
+FLUSH_POLL_MS = 5
+"""The longest wait of a request without a session, while another partition must soon report its flush."""
 LAST_SESSION_EPOCH = 2**31 - 1
 
 
@@ -188,7 +190,7 @@ class LeaderFetcher:
         request = FetchRequestData(
             partitions=partitions,
             forgotten=[(None, bytes(key.topic_id), key.partition) for key in self._forgotten] if self._forgotten else [],
-            max_wait_ms=0 if self._session_id == NO_SESSION and not self._leader_declined_session else settings.replica_fetch_wait_max_ms,
+            max_wait_ms=self._max_wait_ms(),
             min_bytes=settings.replica_fetch_min_bytes,
             max_bytes=settings.replica_fetch_response_max_bytes,
             replica_id=self._replicas.node_id,
@@ -205,6 +207,16 @@ class LeaderFetcher:
         self._next_request += 1
         self._response_deadline_ms = now_ms + settings.replica_fetch_wait_max_ms + settings.replica_socket_timeout_ms
         self._replicas.outputs.append(SendFetch(self.leader_id, request))
+
+    def _max_wait_ms(self) -> int:
+        """Returns how long the leader may hold the next request. Without a session, no second request can end that wait."""
+        wait_ms = self._settings.replica_fetch_wait_max_ms
+        if self._session_id != NO_SESSION:
+            return wait_ms
+        if not self._leader_declined_session:
+            return 0
+        is_flushing = any(self.targets[key].awaits_flush for key in self._delayed)
+        return min(wait_ms, FLUSH_POLL_MS) if is_flushing else wait_ms
 
     def _partition_request(self, key: PartitionKey) -> FetchPartition:
         target = self.targets[key]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import attrs
 import pytest
 
 from raftkafka.base.errors import ErrorCode
@@ -9,7 +10,7 @@ from raftkafka.base.ids import TopicPartition
 from raftkafka.config.topic import LogConfig
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.metadata.records import ConfigRecord
-from raftkafka.simulation.components.replication.world import SETTLE_MS, TOPIC, World
+from raftkafka.simulation.components.replication.world import KEY, SETTINGS, SETTLE_MS, TOPIC, World
 from tests.replication.controller_steps import change_isr
 
 
@@ -46,6 +47,20 @@ def test_acks_all_waits_for_the_flush_of_every_isr_member() -> None:
     world.run()
     assert response.produced.error_code == 0
     assert [world[n].values() for n in (1, 2, 3)] == [["a"]] * 3
+
+
+def test_follower_without_a_fetch_session_reports_its_flush_before_a_long_poll_ends() -> None:
+    settings = attrs.evolve(SETTINGS, max_incremental_fetch_session_cache_slots=0, replica_fetch_wait_max_ms=500)
+    world = World(nodes=2, settings=settings, log_config=LogConfig(flush_messages=1))
+    world.create_topic(1, 2)
+    world.create_topic(1, 2, key=KEY._replace(partition=1))  # The follower keeps fetching this idle partition.
+    world.advance(SETTLE_MS)
+    response = world.produce(1, "a")
+    for node_id in (1, 2):
+        world.advance(20)
+        world.flush(node_id)
+    world.advance(20)
+    assert response.produced.error_code == 0
 
 
 def test_single_replica_commits_after_its_flush() -> None:

@@ -12,7 +12,7 @@ from raftkafka.base.errors import CorruptRecord, DiskError
 from raftkafka.base.texts import phrase
 from raftkafka.raft.checkpoint import CHECKPOINT_FILE
 from raftkafka.simulation.cluster import LOG_DIR
-from raftkafka.simulation.cluster_queries import can_lose_disk, can_lose_records
+from raftkafka.simulation.cluster_queries import can_lose_disk, can_lose_records, lost_voters
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.faults.replica_damage import record_damaged_segment
@@ -107,6 +107,9 @@ def fail_directory(world: World, fault: Fault) -> Undo:
     machine = world.machines[fault.node]
     others = [name for name in machine.disk.list_dir("") if name != LOG_DIR and name not in machine.disk.failing]
     if not others:
+        return skipped
+    # The restart is unclean, so a last replica leaves the ELR. The partition would wait for a member that never returns (KIP-966).
+    if lost_voters(world) and _skip_if_last_replica(world, fault):
         return skipped
     name = others[fault.amount % len(others)]
     world.trace.line(fault.node, f"the directory {name} fails")

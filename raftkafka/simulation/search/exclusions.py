@@ -75,6 +75,9 @@ LIMITS: Mapping[str, str] = {
     "A second member of an ISR loses records before the first one has registered again": (
         "KIP-966 tolerates fewer such replicas than min.insync.replicas, so the controller may then elect one of them."
     ),
+    "A log directory of a partition's last in-sync replica fails while another node has failed permanently": (
+        "The unclean restart removes that replica from the ELR, so the partition waits for the other node, as KIP-966 specifies."
+    ),
     "A voter loses its disk while another voter is being removed": "Those two may be the only voters with a committed entry.",
     "The search `log` checks a log whose truncation was undone by a power failure, if a newer segment continues it exactly": (
         "A truncation is fsynced in the background, in Apache Kafka too. The restored batches and the newer segment then look like one "

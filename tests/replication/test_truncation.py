@@ -182,3 +182,16 @@ def test_follower_that_diverges_below_its_log_start_offset_restarts_after_an_unc
     """Otherwise it would join the ISR without "c" and "d", and its election would lose them."""
     world = replicate(((1, "ab"), (3, "cd")), ((1, "xy"),), follower_start=4)
     assert world[2].values() == ["a", "b", "c", "d"]
+
+
+def test_follower_that_has_compacted_with_diverging_records_fetches_its_whole_log_again() -> None:
+    """The cleaner may have removed earlier records because of those that an unclean election has lost. A "?" stands for such a change."""
+    world = World(nodes=2)
+    world.seed(1, (1, "ab"), (3, "c"))
+    world.seed(2, (1, "?bxy"))
+    log = world[2].logs.get(KEY)
+    assert log is not None
+    log.clean_end_offset = 4
+    world.create_topic(1, 2, isr=(1,), epoch=9)
+    world.advance(SETTLE_MS)
+    assert world[2].values() == ["a", "b", "c"]

@@ -768,6 +768,8 @@ class LogManager:
             return log.log_end_offset
         if log.damage.is_damaged or log.damage.needs_examination:
             return 0  # compaction would make the holes look like its own gaps
+        if log.damage.is_unconfirmed:
+            return 0  # the stored high watermark may cover the uncommitted records of a restored directory
         if log in self.moves:
             return 0  # the copy may already have a record whose tombstone or transaction marker the cleaner would remove
         high_watermark = min(self.high_watermark_of(log.key), log.log_end_offset)

@@ -695,11 +695,26 @@ def test_compaction_waits_until_the_loss_of_a_hole_is_accepted() -> None:
     world.disk.flip_bit(world.log.segments[0].log_path, HEADER_SIZE + 8)
     size_bytes = world.log.size_bytes
     world.restart()
+    world.log.damage.confirm()  # The replica leads.
     world.clean()
     assert world.log.size_bytes == size_bytes
     world.log.damage.accept_loss()
     world.clean()
     assert world.log.size_bytes < size_bytes and not world.log.damage.holes
+
+
+def test_compaction_waits_until_changed_files_match_the_leaders_log() -> None:
+    """The checkpointed high watermark may cover the uncommitted records of a restored directory."""
+    world = CompactWorld()
+    for value in VALUES:
+        world.append((b"key", value))
+    size_bytes = world.log.size_bytes
+    world.log.damage.is_unconfirmed = True
+    world.clean()
+    assert world.log.size_bytes == size_bytes
+    world.log.damage.confirm()
+    world.clean()
+    assert world.log.size_bytes < size_bytes
 
 
 def test_directory_of_an_earlier_topic_is_not_adopted() -> None:

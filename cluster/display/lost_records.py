@@ -14,7 +14,7 @@ from raftkafka.cluster.state.snapshot import Snapshot
 from raftkafka.cluster.view import ClusterView, PartitionView
 from raftkafka.controller.log_comparison import best_logs, diverging_offsets, lost_offsets
 from raftkafka.metadata.control_messages import LogReport
-from raftkafka.protocol.messages.describe_failures import AWAITS_CONSENT, NotableLog, UnreadableOffsets
+from raftkafka.protocol.messages.describe_failures import AWAITS_CONSENT, IS_BEING_EXAMINED, NotableLog, UnreadableOffsets
 from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC
 
 Logs = Mapping[PartitionKey, Mapping[int, NotableLog]]
@@ -65,6 +65,8 @@ def _ranges(ranges: Sequence[UnreadableOffsets], *, everything: bool = False) ->
 
 def _prospect(view: ClusterView, partition: PartitionView, damaged: Mapping[int, NotableLog]) -> str:
     """Says what happens to the damaged replicas of a partition that has a leader."""
+    if any(log.availability == IS_BEING_EXAMINED for log in damaged.values()):
+        return "A node is still scanning its log, and may find more. Run the status again."
     if any(log.availability == AWAITS_CONSENT for log in damaged.values()):
         return "The leader lacks other records of that log. If you have the files, stop a node, put them back and start it."
     if partition.leader_id not in damaged:
@@ -87,6 +89,8 @@ def _loss_of_damage(partition: PartitionView, view: ClusterView, logs: Logs) -> 
     if is_any_intact or partition.leader_id not in by_node:
         return ""
     leader = by_node[partition.leader_id]
+    if leader.availability == IS_BEING_EXAMINED:
+        return ""
     loss = f"{_ranges(leader.holes)}, which consumers then skip."
     older = {f"node {node_id}": log.start_offset for node_id, log in by_node.items() if log.start_offset < leader.start_offset}
     if older:
@@ -190,6 +194,8 @@ def _loss(partition: PartitionView, view: ClusterView, logs: Logs) -> str:
 
 def _doubt(node_id: NodeId, report: LogReport) -> str:
     """Returns a sentence about the offsets above a replica's high watermark, at which another leader may have committed other records."""
+    if report.final_epoch > report.last_epoch >= 0:  # The stored high watermark may be that of other files.
+        return f" If the files of node {node_id} are a backup, its last records may be uncommitted, and would then replace other records."
     high_watermark = min((offset + 1 for _, offset in report.recent_epochs), default=report.end_offset)
     count = report.end_offset - high_watermark
     if count <= 0:

@@ -4,7 +4,7 @@ Invariants
 - A heartbeat that can unfence a broker lists all its damaged logs, so a replica that is damaged at startup is marked before it can lead.
 - Setting or removing a mark bumps the leader epoch. That fences every fetch and every ISR proposal from before the change, so a damaged
   follower can truncate its log without being added to the ISR for records that it had (`replication/refetch.py`).
-- The consent to a leader's loss ends with its leadership, because its next process may find holes that the operator has not seen.
+- Every consent ends when the leader changes or exits (`metadata/topics.py`). The next one may lack records that the operator has not seen.
 """
 
 from __future__ import annotations
@@ -33,8 +33,7 @@ def decide_damage_marks(image: MetadataImage, request: BrokerHeartbeat, settings
         if partition is None or node_id not in partition.replicas or report.leader_epoch < 0:
             continue
         topic = image.topics.by_id[key.topic_id].name
-        has_stale_consent = (node_id, Mark.LOSS_ACCEPTED) in partition.marks and node_id != partition.leader
-        has_changed = has_stale_consent or report.is_damaged != (node_id in partition.damaged)
+        has_changed = report.is_damaged != (node_id in partition.damaged)
         if has_changed:
             mark = Mark.DAMAGED if report.is_damaged else None
             partition = partition.with_mark(node_id, mark)

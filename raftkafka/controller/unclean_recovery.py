@@ -53,6 +53,11 @@ class LogReports:
         _, reports = self._by_node.get(node_id, (-1, {}))
         return key in reports and reports[key].awaits_consent
 
+    def is_being_examined(self, node_id: NodeId, key: PartitionKey) -> bool:
+        """Returns whether a broker has reported that it may find more holes in its log."""
+        _, reports = self._by_node.get(node_id, (-1, {}))
+        return key in reports and reports[key].is_being_examined
+
     def current(self, image: MetadataImage, key: PartitionKey, partition: PartitionRegistration) -> dict[NodeId, LogReport]:
         """Returns the current reports of a partition's registered replicas, in the order of the last known ELR."""
         found = {}

@@ -99,6 +99,8 @@ class LogReport:
 
     The first epoch is -1 if the log has no record there. After a kill, the high watermark is some seconds old.
     """
+    is_being_examined: bool = False
+    """Whether the broker still scans the log, which may have more holes than it knows."""
 
     @property
     def final_epoch(self) -> int:

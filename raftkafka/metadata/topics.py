@@ -148,8 +148,14 @@ class PartitionRegistration:
             removing_replicas=self.removing_replicas if record.removing_replicas is None else record.removing_replicas,
             adding_replicas=self.adding_replicas if record.adding_replicas is None else record.adding_replicas,
             directories=self._directories_after(record),
-            marks=self.marks if record.replicas is None else tuple(each for each in self.marks if each[0] in record.replicas),
+            marks=self._marks_after(record) if self.marks else (),
         )
+
+    def _marks_after(self, record: PartitionChangeRecord) -> tuple[tuple[NodeId, Mark], ...]:
+        """Returns the marks of the remaining replicas. A consent ends with the leadership, because it covers only that leader's loss."""
+        replicas = self.replicas if record.replicas is None else record.replicas
+        keeps_leader = record.leader in (NO_LEADER_CHANGE, self.leader)
+        return tuple((node_id, mark if keeps_leader else Mark.DAMAGED) for node_id, mark in self.marks if node_id in replicas)
 
     def _directories_after(self, record: PartitionChangeRecord) -> tuple[DirectoryId, ...]:
         """Returns the directories after the change. Existing replicas keep theirs, and new replicas have none yet."""

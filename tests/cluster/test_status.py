@@ -25,7 +25,7 @@ from raftkafka.cluster.state.nodes import NodeHealth
 from raftkafka.cluster.state.reports import FolderFindings
 from raftkafka.cluster.view import PartitionView
 from raftkafka.cluster.waiting import TIMEOUT_S
-from raftkafka.protocol.messages.describe_failures import NotableLog, UnreadableOffsets
+from raftkafka.protocol.messages.describe_failures import IS_BEING_EXAMINED, NotableLog, UnreadableOffsets
 from tests.cluster.scenes import HEALTHY
 
 
@@ -113,6 +113,23 @@ def test_loss_of_a_damaged_leader_includes_the_older_records_of_a_damaged_follow
     output = unclean_election_report(layout, view, {damaged.key: {1: leader, 2: follower}}, everything=False)
     assert "the offsets 25 to 29" in output
     assert "also lacks the offsets 0 to 14, whose records move to a stray log on node 2" in output
+
+
+def test_status_offers_no_consent_while_the_leader_examines_its_log(layout: ClusterLayout) -> None:
+    damaged = attrs.evolve(partition("orders", 0, (1,)), replicas=(1,))
+    view = attrs.evolve(HEALTHY, partitions=(damaged,)).snapshot().view
+    holes = [UnreadableOffsets(start_offset=3, end_offset=4)]
+    logs = {damaged.key: {1: NotableLog(end_offset=40, holes=holes, availability=IS_BEING_EXAMINED)}}
+    assert "may find more" in holes_report(view, logs, everything=False)
+    assert unclean_election_report(layout, view, logs, everything=False) == ""
+
+
+def test_status_doubts_the_end_of_a_log_that_has_lost_a_leader_epoch(layout: ClusterLayout) -> None:
+    """The checkpointed high watermark is that of the files which a backup has replaced."""
+    offline = attrs.evolve(partition("orders", 0, ()), replicas=(1, 3), elr=(3,))
+    view = attrs.evolve(HEALTHY.kill(3).settled(), partitions=(offline,)).snapshot().view
+    log = NotableLog(end_offset=41, last_epoch=0, expected_end_offset=51, expected_last_epoch=2)
+    assert "may be uncommitted" in unclean_election_report(layout, view, {offline.key: {1: log}}, everything=False)
 
 
 def test_full_status_lists_every_hole() -> None:

@@ -71,6 +71,24 @@ def test_consent_stays_with_each_damaged_replica_until_it_is_repaired() -> None:
     assert world.partition("t").marks == ((1, Mark.MAY_SET_ASIDE),)
 
 
+def test_consent_ends_when_the_leader_changes() -> None:
+    """The next leader, or the next process of this one, may lack records that the operator has not seen."""
+    world = with_topic(1, 2)
+    report(world, 1)
+    report(world, 2)
+    world.call(ElectLeadersRequest(election_type=1, topic_partitions=None, timeout_ms=0))
+    world.kill(2)
+    assert dict(world.partition("t").marks) == {1: Mark.DAMAGED, 2: Mark.DAMAGED}
+
+
+def test_leader_gets_no_consent_while_it_examines_its_log() -> None:
+    world = with_topic(1)
+    log = LogReport(topic_id=world.key("t").topic_id, partition=0, leader_epoch=0, is_damaged=True, is_being_examined=True)
+    world.heartbeat(1, logs=(log,))
+    world.call(ElectLeadersRequest(election_type=1, topic_partitions=None, timeout_ms=0))
+    assert world.partition("t").marks == ((1, Mark.DAMAGED),)
+
+
 def test_consent_does_not_cover_a_replica_that_is_down() -> None:
     """The status cannot list what that replica would lose."""
     world = with_topic(1, 2)

@@ -11,6 +11,7 @@ from raftkafka.broker.services import Services
 from raftkafka.protocol.messages.describe_failures import (
     AWAITS_CONSENT,
     HOLES_ARE_SERVED,
+    IS_BEING_EXAMINED,
     READERS_WAIT,
     DescribeFailuresRequest,
     DescribeFailuresResponse,
@@ -64,6 +65,8 @@ def _notable_logs(services: Services) -> list[NotableLog]:
 
 
 def _availability(services: Services, partition: Partition) -> int:
+    if partition.log.damage.needs_examination:
+        return IS_BEING_EXAMINED
     if partition.refetch is not None and partition.refetch.awaits_consent:
         return AWAITS_CONSENT
     return HOLES_ARE_SERVED if services.replicas.serves_holes(partition) else READERS_WAIT

@@ -76,4 +76,5 @@ class LogReporter:
             is_damaged=log.damage.is_damaged,
             awaits_consent=partition.refetch is not None and partition.refetch.awaits_consent,
             recent_epochs=tuple(log.epochs.entries_from(partition.high_watermark - 1)),
+            is_being_examined=log.damage.needs_examination,
         )

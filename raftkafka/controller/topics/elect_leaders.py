@@ -108,7 +108,7 @@ class _Elections:
     def _awaiting_consent(self, key: PartitionKey, partition: PartitionRegistration) -> Sequence[NodeId]:
         """Returns the live damaged replicas that no other live replica can repair, if the partition has a leader.
 
-        The operator cannot have seen what a replica that is down would lose, so that replica needs its own consent.
+        The operator cannot have seen what a replica that is down would lose, or the holes that the leader has not found yet.
         """
         if partition.leader == NO_NODE:
             return ()
@@ -116,6 +116,8 @@ class _Elections:
         damaged = [node_id for node_id in partition.damaged if node_id in live_replicas]
         if partition.leader not in partition.damaged:
             return [node_id for node_id in damaged if self._logs.awaits_consent(node_id, key)]
+        if self._logs.is_being_examined(partition.leader, key):
+            return ()
         return damaged if len(damaged) == len(live_replicas) else ()
 
     def _is_satisfied(self, partition: PartitionRegistration) -> bool:

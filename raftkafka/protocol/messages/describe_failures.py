@@ -11,7 +11,10 @@ from raftkafka.protocol.schema import INT8, INT16, INT32, INT64, STRING, UUID, a
 READERS_WAIT = 0
 HOLES_ARE_SERVED = 2
 AWAITS_CONSENT = 3
-"""The values of `NotableLog.availability`: a damaged log waits for an intact replica, has none to wait for, or waits for an operator."""
+IS_BEING_EXAMINED = 4
+"""The values of `NotableLog.availability`: a damaged log waits for an intact replica, has none to wait for, waits for an operator, or may
+have more holes than its broker has found so far.
+"""
 
 
 @message("0", flexible="0+")

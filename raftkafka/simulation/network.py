@@ -299,7 +299,7 @@ class Network:
             # The handshake completes first, so that data sent immediately by the server cannot arrive before the client's end is open.
             near_open_us = self._heap.now_us + self._delay_us(host, machine)
             far._arrives_us = near_open_us
-            self._heap.at(near_open_us, lambda: opened(near))
+            self._heap.at(near_open_us, lambda: opened(near) if near.open else failed(False))  # A fault may reset it meanwhile.
         else:
             self._heap.after(self._delay_us(host, machine), lambda: failed(True))
 

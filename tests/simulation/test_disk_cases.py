@@ -101,6 +101,8 @@ def test_seed_with_a_sequel_passes(seed: int) -> None:
         pytest.param(996727397, id="a follower fetches a last batch again whose leader epoch is corrupt on the killed leader"),
         pytest.param(996727635, id="a quorum recovery that forgets the replacement of a leader without power"),
         pytest.param(9307297, id="an undo that rolls the metadata log of every voter back"),
+        pytest.param(750317364, id="a power failure, and a corrupt last stable offset in a transaction index"),
+        pytest.param(750317294, id="every voter loses its metadata segment, and most had lost power"),
         pytest.param(412290730, id="a backup replaces a corrupt segment of the running leader"),
     ],
 )

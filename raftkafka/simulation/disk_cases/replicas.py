@@ -51,6 +51,8 @@ class Replicas:
         self._power_loss_offsets: dict[str, int] = {}
         self._first_power_loss_offsets: dict[str, int] = {}
         self._unnoticed_aborts: dict[int, set[Abort]] = {node_id: set() for node_id in case.node_ids}
+        self._doubtful_aborts: set[Abort] = set()
+        """The aborts that a replica may not find, because one of its index entries was damaged after a power failure."""
 
     def read(self, topic: str) -> Logs:
         """Returns what is readable on each replica, without what it must truncate after a power failure."""
@@ -96,6 +98,11 @@ class Replicas:
         for topic in points:
             points[topic] = min(points[topic], recovery_point(self._runtime.files(node_id), topic))
 
+    def note_index_damage(self, node_id: int) -> None:
+        """Takes note of damage to a transaction index. A corrupt last stable offset in one entry also hides the later entries."""
+        if node_id in self._recovery_points:
+            self._doubtful_aborts.update(*(log.aborted for log in self.read(TOPIC).values()))
+
     def note_change(self, *, before: Mapping[str, Logs], after: Mapping[str, Logs]) -> None:
         """Takes note of a change to the disks, given the logs by topic."""
         for node_id, aborts in self._unnoticed_aborts.items():
@@ -140,8 +147,8 @@ class Replicas:
         return self._power_loss_offsets.get(topic)
 
     def unnoticed_aborts(self) -> set[int]:
-        """Returns the offsets of the abort markers whose index entries a replica has lost after a power failure."""
-        return {abort.marker_offset for aborts in self._unnoticed_aborts.values() for abort in aborts}
+        """Returns the offsets of the abort markers whose index entries a replica has lost after a power failure, or may not find."""
+        return {abort.marker_offset for aborts in (*self._unnoticed_aborts.values(), self._doubtful_aborts) for abort in aborts}
 
     def intact(self, topic: str) -> list[int]:
         """Returns the nodes that the damage has left with the end of a topic's log, and with every batch from their own start on."""

@@ -33,6 +33,7 @@ from raftkafka.simulation.disk_cases.cases import (
     MoveLeader,
     MoveLogs,
     Operation,
+    Place,
     Reassign,
     RestoreStrayLog,
     Shutdown,
@@ -287,6 +288,8 @@ class CaseRun:
         self._say(f"    {'; '.join(f'{each.path} {each.detail}'.rstrip() for each in changes) or 'there is no such file'}")
         if changes:
             self._replicas.note_damage(damage.node_id)
+            if damage.topic == TOPIC and damage.place is Place.TRANSACTION_INDEX:
+                self._replicas.note_index_damage(damage.node_id)
             if self._runtime.is_running(damage.node_id):
                 self._running_with_damage.add(damage.node_id)
             if self._runtime.is_running(damage.node_id) or damage.operation in CORRUPTIONS:

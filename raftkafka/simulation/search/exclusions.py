@@ -86,6 +86,10 @@ LIMITS: Mapping[str, str] = {
     "The search `disks` checks an abort whose entry in a transaction index was lost after a power failure": (
         "After a reboot, a broker cannot know which indexes its fsynced segments had. Apache Kafka too then serves the aborted records."
     ),
+    "The search `disks` removes metadata files from most voters just after they have lost power": (
+        "This is a weakness of the broker, which does not fsync `quorum-checkpoint`. Those voters may not notice the loss, and then start "
+        "without the topics. The partitions become stray logs."
+    ),
     "The search `disks` expects the records of a directory that has lost its topic id, and is in no checkpoint": (
         "The directory may belong to an earlier topic with the same name, so it becomes a stray log, in Apache Kafka too."
     ),

@@ -89,7 +89,7 @@ class LogReport:
     must_hand_over: bool = False
     """Only release 0.6.0 sets it, and it has no effect."""
     is_damaged: bool = False
-    """Whether the log has a hole whose loss no operator has accepted."""
+    """Whether the log has a hole whose loss no operator has accepted, or a read has found corrupt data in it."""
     awaits_consent: bool = False
     """Whether the replica cannot fetch its records again, because the leader lacks some that it can read."""
     expected_last_epoch: int = 0

@@ -705,9 +705,9 @@ class LogManager:
         self.verification.record(log)
         if reason is not None:
             self._emit(observed("log-damaged", topic=log.topic, partition=log.partition, reason=reason))
-        if key in self.damaged or log.damage.is_damaged or log.damage.needs_examination:
+        if key in self.damaged or log.damage.may_be_damaged:
             self.damage_changes[key] = None
-        if log.damage.is_damaged:
+        if log.damage.may_be_damaged:
             self.damaged[key] = log
         elif self.damaged.pop(key, None) is not None:
             self._emit(observed("log-repaired", topic=log.topic, partition=log.partition))
@@ -766,7 +766,7 @@ class LogManager:
         unsafe_compact_uncommitted = Rule.CLEAN_BELOW_HIGH_WATERMARK in self._settings.disabled_rules
         if unsafe_compact_uncommitted:
             return log.log_end_offset
-        if log.damage.is_damaged or log.damage.needs_examination:
+        if log.damage.may_be_damaged:
             return 0  # compaction would make the holes look like its own gaps
         if log.damage.is_unconfirmed:
             return 0  # the stored high watermark may cover the uncommitted records of a restored directory

@@ -254,6 +254,7 @@ def test_only_replica_comes_back_with_what_it_has_and_says_so(damage: str, kept:
     DAMAGES[damage](cluster.machine(1).disk)
     cluster.start(1, run_ms=2_000)
     cluster.read_and_report(1)
+    cluster.world.run_for(100)  # The status offers the election only after the scan.
     cluster.elect_uncleanly()
     assert_recovers(cluster, kept)
     assert any(cluster.has_logged(1, event) for event in ("log-incomplete", "records-lost", "log-ignored", "instead of 0"))

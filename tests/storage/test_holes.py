@@ -1169,3 +1169,18 @@ def test_commit_marker_that_ends_in_zeros_does_not_let_the_next_abort_reach_back
     world.restart()
     assert world.give_up_holes() == [(2, 3)]
     assert read_committed(world) == [b"committed"]
+
+
+def test_examination_ends_although_retention_keeps_deleting_segments() -> None:
+    world = LogWorld()
+    for _ in range(200):
+        world.append(b"value")
+    log = world.log
+    world.disk.flip_bit(log.segments[len(log.segments) - 2].log_path, HEADER_SIZE + 8)
+    log.damage.suspect("a read has found a corrupt batch")
+    assert KEY in world.manager.damaged, "the controller must not wait for the examination"
+    for step, _ in enumerate(world.manager.examining(log)):
+        if step % 4 == 3:
+            log.advance_log_start(log.segments[1].base_offset)
+            assert log.retention(2_000, log.log_end_offset) == 1
+    assert log.damage.is_damaged and len(log.segments) > 15

@@ -73,7 +73,7 @@ class LogReporter:
             expected_end_offset=log.damage.expected_end_offset,
             expected_last_epoch=log.damage.expected_last_epoch,
             unreadable_count=sum(hole.end_offset - max(hole.start_offset, log.log_start_offset) for hole in log.damage.holes),
-            is_damaged=log.damage.is_damaged,
+            is_damaged=log.damage.may_be_damaged,
             awaits_consent=partition.refetch is not None and partition.refetch.awaits_consent,
             recent_epochs=tuple(log.epochs.entries_from(partition.high_watermark - 1)),
             is_being_examined=log.damage.needs_examination,

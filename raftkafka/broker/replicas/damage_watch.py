@@ -30,8 +30,7 @@ class DamageWatch:
                 self._examined.add(log)
                 components.scheduler.add(self._examining(log))
             components.replicas.damage_changed(key, now_ms)
-            has_news = log.damage.is_damaged or not log.damage.needs_examination
-            if has_news and components.lifecycle is not None:
+            if components.lifecycle is not None:
                 components.lifecycle.heartbeat_now(now_ms)
         return True
 

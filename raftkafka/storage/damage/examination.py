@@ -1,6 +1,7 @@
 """Examines an open log in which a read has found corrupt data: finds its holes, and rebuilds its offset indexes and time indexes.
 
-The log stays online meanwhile. An examination continues across appends, and starts again after a truncation or a retention.
+The log stays online meanwhile. An examination continues across appends. After a truncation or a retention, it repeats only the segment
+that it was scanning, because retention may delete segments more often than a whole scan ends.
 
 Invariant: an examination changes no segment file, and neither the transaction indexes nor the producer state. Both were derived from the
 batches when those were still intact.
@@ -25,10 +26,11 @@ SEGMENT_US = 200
 
 def examining(disk: Disk, log: PartitionLog) -> Generator[int, None, None]:
     """Examines a log in steps, until it needs no examination. The log goes offline if its disk fails or its files keep changing."""
+    last_epochs: dict[LogSegment, int] = {}
     try:
         while log.damage.needs_examination and log.offline_reason is None:
             version = log.segments.version
-            for step_us in _examining_once(disk, log):
+            for step_us in _examining_once(disk, log, last_epochs):
                 yield step_us
                 if log.segments.version != version or log.offline_reason is not None:
                     break
@@ -36,10 +38,14 @@ def examining(disk: Disk, log: PartitionLog) -> Generator[int, None, None]:
         log.failed(error)
 
 
-def _examining_once(disk: Disk, log: PartitionLog) -> Generator[int, None, None]:
+def _examining_once(disk: Disk, log: PartitionLog, last_epochs: dict[LogSegment, int]) -> Generator[int, None, None]:
+    """Scans the segments, except for the sealed ones in `last_epochs`. It adds each sealed segment there, with its last leader epoch."""
     segments = log.segments
     epoch = NO_EPOCH
     for index, segment in enumerate(segments):
+        if segment in last_epochs and segment is not segments.active:
+            epoch = last_epochs[segment]
+            continue
         scanner = SegmentScanner(
             segment,
             may_have_gaps=log.has_gaps,
@@ -51,6 +57,8 @@ def _examining_once(disk: Disk, log: PartitionLog) -> Generator[int, None, None]
         content = yield from scanner.scanning()
         epoch = content.last_epoch
         missing = apply_scan(disk, log.directory, segment, scanner, content, is_active=segment is segments.active)
+        if segment is not segments.active:
+            last_epochs[segment] = epoch
         if missing is not None:
             segments.insert(missing)
         log.damage.update(start_offset=log.log_start_offset, end_offset=log.log_end_offset)

@@ -67,9 +67,14 @@ class LogDamage:
         return bool(self.holes) and bool(self.unaccepted_holes)
 
     @property
+    def may_be_damaged(self) -> bool:
+        """Whether the controller must mark the replica. It cannot wait for an examination, which takes minutes in a large log."""
+        return self.is_damaged or self.needs_examination
+
+    @property
     def is_in_doubt(self) -> bool:
         """Whether the log may lack records. A copy of its batches would not show that."""
-        return self.is_damaged or self.needs_examination or self.expected_end_offset > 0
+        return self.may_be_damaged or self.expected_end_offset > 0
 
     @property
     def may_hide_records(self) -> bool:

@@ -24,6 +24,7 @@ _REUSED_OFFSETS = (
     "An unclean election continues without the missing records. New records then reuse their offsets, and you must restart the\n"
     "idempotent producers that wrote them. It would lose:"
 )
+_EARLIER_ELECTION = "If the new leader has missed an earlier unclean election, all records since then are lost, even at lower offsets."
 _OPEN_TRANSACTIONS = (
     "An open transaction whose marker is lost blocks read_committed consumers, and the next commit or abort of its producer decides it\n"
     "again. To abort it instead, run `kafka-transactions abort --topic TOPIC --partition N --start-offset OFFSET` after the election."
@@ -161,6 +162,7 @@ def unclean_election_report(layout: ClusterLayout, view: ClusterView, logs: Logs
         [
             _REUSED_OFFSETS if electable else "An unclean election gives up the records that the leader cannot read. It would lose:",
             *_bounded(losses, everything=everything),
+            *([] if all(awaits_consent(partition, view, logs) for partition in electable) else [_EARLIER_ELECTION]),
             *([_OPEN_TRANSACTIONS] if any(_open_transactions(partition, view, logs) for partition in electable) else []),
             *([_COORDINATOR_LOSS] if any(partition.topic == TRANSACTIONS_TOPIC for partition in concerned) else []),
             "To accept that loss, run:",

@@ -103,6 +103,7 @@ def test_offline_partition_report_names_the_eligible_node_and_unclean_election(l
     assert "Run:\n  make start NODE=3 NAME=other\n" in output
     assert "--bootstrap-server 127.0.0.1:20092,127.0.0.1:20093 --election-type unclean" in output
     assert "It would lose:\n- orders-0: any record that node 1 lacks.\n" in output
+    assert "missed an earlier unclean election" in output
 
 
 def test_loss_of_a_damaged_leader_includes_the_older_records_of_a_damaged_follower(layout: ClusterLayout) -> None:

@@ -39,6 +39,10 @@ def test_every_request_gets_one_response_and_every_success_is_true() -> None:
     run_all(range(1_000, 1_020))
 
 
+def test_walk_ends_with_every_broker_running() -> None:
+    run_seed(262243153, NO_RULES)
+
+
 def test_retention_may_delete_diverging_records_between_an_unclean_election_and_the_truncation() -> None:
     run_seed(603746381, NO_RULES)
 

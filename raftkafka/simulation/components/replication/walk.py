@@ -436,6 +436,9 @@ class Walk:
         while world.down:
             self.restart()
         self.heal()
+        while world.down:  # That has stopped a broker whose directory was still offline.
+            self.restart()
+            self.heal()
         self.verify()
         waiting = [request for broker in world.running() for request in broker.requests]
         for _ in range(40):

@@ -587,6 +587,8 @@ def test_regression_with_fixed_plan(name: str) -> None:
         pytest.param("search", 912767561, id="flush.messages on a follower without a fetch session"),
         pytest.param("search", 912767528, id="a failed directory on the last replica, after the other one has failed permanently"),
         pytest.param("search", 750317398, id="a connection that a fault resets during its handshake"),
+        pytest.param("search", 262243151, id="a late copy of a deleted batch, whose response the producer never gets"),
+        pytest.param("search", 262243177, id="a deposed leader that aborts a transaction whose commit marker it has missed"),
         pytest.param("search", 542091875, id="a retry of a deleted batch after a truncation to the log start offset"),
         pytest.param("search", 542091900, id="a late DeleteRecords response, after the election of a replica that was fenced"),
         pytest.param("search", 769277317, id="a commit that got NOT_COORDINATOR after its append, and whose transactional id expired"),

@@ -89,7 +89,11 @@ class CompactionChecker:
         if memory.unclean or memory.unclean_epoch >= 0 or mirror.damaged is not None or mirror.has_holes:
             return
         start_offset = view.log_start_offset
-        end_offset = min(values.stable_offset, view.high_watermark, *(offset for _, offset in log.producers.open_transactions()))
+        open_offsets = [offset for _, offset in log.producers.open_transactions()]
+        # The abort marker of a deposed leader is never committed, so its transaction still holds the last stable offset back.
+        aborts = log.aborted_transactions(start_offset, log.log_end_offset)
+        open_offsets += [each.first_offset for each in aborts if each.last_offset >= view.high_watermark]
+        end_offset = min(values.stable_offset, view.high_watermark, *open_offsets)
         aborted = [(each.producer_id, each.first_offset) for each in log.aborted_transactions(start_offset, end_offset)]
         records, _ = committed_records([mirror.bytes_between(start_offset, end_offset)], aborted, start_offset)
         where = f"n{view.node_id}: {view.name}"

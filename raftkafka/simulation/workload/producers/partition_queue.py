@@ -103,6 +103,8 @@ class PartitionQueue:
     """The highest sequence of this incarnation that was acknowledged."""
     _last_acknowledged_offset: int = -1
     """The base offset of the batch with that sequence."""
+    _may_have_late_copy: bool = False
+    """Whether a request for an acknowledged batch has had no response, so that it may still reach a leader."""
     _is_rewound: bool = False
     """Whether a leader has appended a batch of this incarnation after one with a higher sequence."""
     _last_leader_id: int = -1
@@ -148,6 +150,7 @@ class PartitionQueue:
         self._next_sequence = 0
         self._last_payload = b""
         self._last_acknowledged = -1
+        self._may_have_late_copy = False
         self._is_rewound = False
 
     async def run(self) -> None:
@@ -281,6 +284,7 @@ class PartitionQueue:
             self._give_up(batch, error_name(code), is_final=True)
 
     def _note_acknowledged(self, batch: Batch, base_offset: int) -> None:
+        self._may_have_late_copy |= batch.unsure
         if batch.sequence >= self._last_acknowledged:
             self._last_acknowledged, self._last_acknowledged_offset = batch.sequence, base_offset
         elif base_offset > self._last_acknowledged_offset:
@@ -321,7 +325,8 @@ class PartitionQueue:
         is_overtaken = may_be_unknown and batch.sequence <= self._last_acknowledged
         # A leader that restarted its log as a follower appends a retry again, and then expects a batch that is already acknowledged.
         # The history checker decides whether a log restart explains that duplicate.
-        if is_overtaken or self._is_rewound:
+        # If that retry was a late request whose response is lost, the producer has not seen it.
+        if is_overtaken or self._is_rewound or (may_be_unknown and self._may_have_late_copy):
             return True
         # A snapshot has only the producer's last batch. After a restart, the leader recognizes an earlier one only if it is in the log.
         return self._recording.is_batch_deleted(self._topic_partition, batch.payload)

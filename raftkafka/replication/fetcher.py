@@ -190,7 +190,7 @@ class LeaderFetcher:
         request = FetchRequestData(
             partitions=partitions,
             forgotten=[(None, bytes(key.topic_id), key.partition) for key in self._forgotten] if self._forgotten else [],
-            max_wait_ms=self._max_wait_ms(),
+            max_wait_ms=self._wait_without_session_ms() if self._session_id == NO_SESSION else settings.replica_fetch_wait_max_ms,
             min_bytes=settings.replica_fetch_min_bytes,
             max_bytes=settings.replica_fetch_response_max_bytes,
             replica_id=self._replicas.node_id,
@@ -208,13 +208,11 @@ class LeaderFetcher:
         self._response_deadline_ms = now_ms + settings.replica_fetch_wait_max_ms + settings.replica_socket_timeout_ms
         self._replicas.outputs.append(SendFetch(self.leader_id, request))
 
-    def _max_wait_ms(self) -> int:
-        """Returns how long the leader may hold the next request. Without a session, no second request can end that wait."""
-        wait_ms = self._settings.replica_fetch_wait_max_ms
-        if self._session_id != NO_SESSION:
-            return wait_ms
+    def _wait_without_session_ms(self) -> int:
+        """Returns how long the leader may hold a request without a session. No second request can end that wait."""
         if not self._leader_declined_session:
             return 0
+        wait_ms = self._settings.replica_fetch_wait_max_ms
         is_flushing = any(self.targets[key].awaits_flush for key in self._delayed)
         return min(wait_ms, FLUSH_POLL_MS) if is_flushing else wait_ms
 

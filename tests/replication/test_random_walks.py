@@ -39,6 +39,10 @@ def test_every_request_gets_one_response_and_every_success_is_true() -> None:
     run_all(range(1_000, 1_020))
 
 
+def test_move_follows_a_source_that_restarts_after_an_unclean_election() -> None:
+    run_seed(661409365, NO_RULES)
+
+
 def test_walk_ends_with_every_broker_running() -> None:
     run_seed(262243153, NO_RULES)
 

@@ -406,3 +406,16 @@ def test_moved_log_without_records_keeps_its_offsets(loses_power: bool) -> None:
             world.disk.kill()
         world.start()
         assert (world.log.log_start_offset, world.log.log_end_offset, world.log.damage.is_in_doubt) == (14, 14, False)
+
+
+def test_move_starts_again_if_its_source_restarts_at_a_lower_offset() -> None:
+    """That happens to a follower after an unclean election."""
+    world = World(0)
+    world.log.truncate_fully_and_start_at(12, Reason.DIVERGENCE)
+    world.manager.move(PLACE, "b" if world.where == "a" else "a")
+    world.log.truncate_fully_and_start_at(0, Reason.DIVERGENCE)
+    for _ in range(15):
+        world.append()
+    finish_move(world)
+    assert (world.moved, world.log.log_start_offset) == (1, 0)
+    assert world.found() == world.values

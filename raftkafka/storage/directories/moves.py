@@ -164,8 +164,10 @@ def _copy_chunk(move: LogMove) -> int:
     log, copy = move.log, move.copy
     if log.offline_reason is not None:
         raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, log.offline_reason)
-    if copy.log_end_offset < log.log_start_offset and copy.log_end_offset < (first_offset := log.first_batch_offset()):
-        copy.truncate_fully_and_start_at(first_offset, Reason.COPY)
+    ends_too_early = copy.log_end_offset < log.log_start_offset and copy.log_end_offset < log.first_batch_offset()
+    starts_too_late = copy.log_start_offset > log.log_start_offset  # The source has restarted after an unclean election.
+    if ends_too_early or starts_too_late:
+        copy.truncate_fully_and_start_at(log.first_batch_offset(), Reason.COPY)
     copy.truncate_to(max(copy.log_start_offset, matching_end_offset(log, copy)), Reason.COPY)
     read = log.read(max(copy.log_end_offset, log.log_start_offset), max_bytes=CHUNK_BYTES, verify_all=True)
     for buffer in read.records:

@@ -5,6 +5,7 @@ Invariants
 - A request completes when the *low watermark* reaches the requested offset. The low watermark is the lowest log start offset among the
   replicas on live brokers, so the records stay deleted whichever of them leads next. The leader does not wait for a replica that is down.
   That replica learns the new log start offset when it returns.
+- A leader whose session has expired reports no success, because a replica that its metadata shows as down may be the new leader.
 - A request that times out, or whose leader loses the leadership, may still have deleted the records.
 
 Source: KIP-107.
@@ -92,6 +93,8 @@ class DeleteRecordsService:
     def _move_start(self, leader: Leader, offset: int) -> int:
         """Advances the leader's log start offset. Returns the requested offset, with -1 resolved to the high watermark."""
         partition = leader.partition
+        if self._replicas.may_be_replaced(partition):
+            raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "this broker cannot reach a controller, so another broker may be the leader")
         config = partition.log.config
         if config.compact and not config.delete:
             raise ApiError(
@@ -136,6 +139,12 @@ class DeleteRecordsService:
         for waiter in self.waiting.pop(partition, ()):
             waiter.result.error_code = int(ErrorCode.NOT_LEADER_OR_FOLLOWER)
             self._complete(waiter)
+
+    def session_expired(self) -> None:
+        """Fails the waiters of the partitions that may have another leader now."""
+        for partition in list(self.waiting):
+            if self._replicas.may_be_replaced(partition):
+                self.leadership_lost(partition)
 
     def tick(self, now_ms: int) -> None:
         """Fails the requests whose deadline has passed."""

@@ -488,6 +488,7 @@ class ReplicaManager:
             self._replicas.has_lost_session = is_lost
             if is_lost:
                 self._acknowledgements.session_expired()
+                self._deletions.session_expired()
 
     @property
     def has_lost_session(self) -> bool:

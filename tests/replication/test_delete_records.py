@@ -112,6 +112,19 @@ def test_leader_change_fails_the_request(world: World) -> None:
     assert response.value[0].error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
+@pytest.mark.parametrize("expires_first", [True, False], ids=["new request", "waiting request"])
+def test_leader_with_an_expired_session_reports_no_success(world: World, expires_first: bool) -> None:
+    """Its metadata may be outdated, so a follower that it believes to be fenced may be the new leader."""
+    manager = world[1].manager
+    manager.session_expired = lambda now_ms: expires_first
+    manager.check_session(world.now_ms)
+    response = delete(world, 3)
+    manager.session_expired = lambda now_ms: True
+    manager.check_session(world.now_ms)
+    assert [result.error_code for result in response.value] == [ErrorCode.NOT_LEADER_OR_FOLLOWER]
+    assert log_starts(world) == [0 if expires_first else 3, 0, 0]
+
+
 def test_restarted_replica_learns_the_log_start_from_the_new_leader(world: World) -> None:
     world.stop(3)
     world.fence(3)

@@ -50,7 +50,7 @@ class Served:
 
 
 def served_now(run: CaseRun) -> set[int]:
-    return run.ledger.numbers_of(run.read(reads_committed=False, patience_ms=CONSUMER_PATIENCE_MS).batches)
+    return run.cluster.ledger.numbers_of(run.cluster.read(reads_committed=False, patience_ms=CONSUMER_PATIENCE_MS).batches)
 
 
 def served_by_apache_kafka(case: Case, directory: Path) -> set[int]:
@@ -69,7 +69,7 @@ def served_by_raftkafka(case: Case, directory: Path) -> Served:
         run = CaseRun(case, runtime)
         run.perform_steps()
         run.bring_up()
-        without_consent, has_no_leader = served_now(run), not run.has_leader()
+        without_consent, has_no_leader = served_now(run), not run.cluster.has_leader()
         run.recover()
         served = Served(without_consent=without_consent, with_consent=served_now(run), has_no_leader=has_no_leader)
         run.check()

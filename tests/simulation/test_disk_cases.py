@@ -23,8 +23,8 @@ from raftkafka.simulation.disk_cases.cases import (
     Write,
 )
 from raftkafka.simulation.disk_cases.draw import draw_case, draw_outages, draw_with_sequel
-from raftkafka.simulation.disk_cases.run import CaseRun
 from raftkafka.simulation.disk_cases.simulated import run_case, run_seed
+from raftkafka.simulation.disk_cases.steps import CaseCluster
 
 pytestmark = pytest.mark.slow
 
@@ -32,7 +32,7 @@ NODES = (1, 2, 3)
 COMMIT = (Write(batch_count=1, producer=0), EndTransaction(producer=0, commits=True))
 
 
-def run(*steps: Step, replicas: tuple[int, ...] = NODES, min_isr: int = 1) -> CaseRun:
+def run(*steps: Step, replicas: tuple[int, ...] = NODES, min_isr: int = 1) -> CaseCluster:
     return run_case(Case(seed=1, node_count=3, replicas=replicas, min_isr=min_isr, steps=steps, later_steps=COMMIT))
 
 

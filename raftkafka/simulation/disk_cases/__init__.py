@@ -5,7 +5,8 @@ Only `simulated.py` knows the simulated world. `tests/differential` runs the sam
 
 Read in this order:
 - `cases.py` defines a case as a list of steps, and `draw.py` derives one from a seed.
-- `run.py` performs the steps on a `Runtime` (`runtime.py`) and checks the result. `simulated.py` is the simulator's runtime.
+- `run.py` goes through the phases of a case. `steps.py` performs the steps, and `checks.py` checks the result.
+- They work on a `Runtime` (`runtime.py`). `simulated.py` is the simulator's runtime.
 - `operations.py` changes the files, and `recovery.py` follows the manual afterwards.
 - `ledger.py` decides which records must survive, from what `stored_logs.py` reads on the disks. `replicas.py` has the exceptions.
 - `producers.py`, `consumer.py` and `admin.py` are the clients, which send their requests through `wire.py`.

@@ -14,6 +14,7 @@ from raftkafka.simulation.disk_cases.draw import draw_case
 from raftkafka.simulation.disk_cases.run import CaseRun
 from raftkafka.simulation.disk_cases.runtime import META_PROPERTIES, METADATA_LOG
 from raftkafka.simulation.disk_cases.simulated_files import SimulatedFiles, SmallDisk
+from raftkafka.simulation.disk_cases.steps import CaseCluster
 from raftkafka.simulation.events import US_PER_MS, Promise
 from raftkafka.simulation.machine import Machine
 from raftkafka.simulation.network import Side
@@ -31,18 +32,18 @@ def run_seed(seed: int, broken_rules: Rules = frozenset()) -> None:
     run_case(draw_case(seed), broken_rules)
 
 
-def run_case(case: Case, broken_rules: Rules = frozenset(), *, sink: Callable[[str], None] | None = None) -> CaseRun:
-    """Runs a case and returns the finished run. `sink` receives the event log. Raises `Violation`, with a note that describes the case."""
+def run_case(case: Case, broken_rules: Rules = frozenset(), *, sink: Callable[[str], None] | None = None) -> CaseCluster:
+    """Runs a case and returns its cluster. `sink` receives the event log. Raises `Violation`, with a note that describes the case."""
     runtime = SimulatedRuntime(case, broken_rules, sink=sink)
     run = CaseRun(case, runtime)
     try:
         run.run()
     except Exception as error:
-        error.add_note("\n".join(run.story))
+        error.add_note("\n".join(run.cluster.story))
         raise
     finally:
         runtime.world.heap.abandon()
-    return run
+    return run.cluster
 
 
 class SimulatedRuntime:

@@ -161,5 +161,10 @@ def test_transaction_index_that_a_recovery_has_rewritten_survives_a_power_failur
     SEARCHES["log"].run(29262316, NO_RULES)
 
 
+def test_truncation_by_a_recovery_survives_a_power_failure() -> None:
+    """In this seed a torn batch is truncated at the recovery point. The log rolls there, and the broker is killed before its next flush."""
+    SEARCHES["log"].run(868184373, NO_RULES)
+
+
 def test_recovery_from_the_oldest_snapshot_reopens_no_deleted_transaction() -> None:
     SEARCHES["log"].run(903186278, NO_RULES)

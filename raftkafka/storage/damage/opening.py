@@ -150,6 +150,7 @@ class DamagedSegments:
         truncate_file(
             segment, hole.position, Reason.UNFINISHED_WRITE if is_interrupted_write else self._stray, end_offset=hole.start_offset
         )
+        self._disk.fsync(segment.log_path)  # No later flush need cover this segment, so the removed bytes could return.
 
     def _scanner(self, index: int, epoch: int) -> SegmentScanner:
         is_last = index == len(self.segments) - 1

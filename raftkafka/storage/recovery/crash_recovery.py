@@ -89,10 +89,13 @@ class CrashRecovery:
             disposal: Disposal = Reason.UNFINISHED_WRITE
             if found.problem is not None:
                 disposal = self._handle_invalid_data(segment, found, is_last=index == len(segments) - 1)
+            size_bytes = segment.file_size_bytes()
             truncate_file(segment, found.end, disposal, end_offset=found.next_offset)
             index += 1
             if index < len(segments) and found.problem is None and self.expected.may_be_torn:
                 yield from self._truncate_overlap(segment, found, segments[index])
+            if segment.size_bytes < size_bytes and segment.next_offset <= self._recovery_point:
+                self._disk.fsync(segment.log_path)  # No later flush need cover this segment, so the removed bytes could return.
             self.epochs += found.epochs
             self.has_producers = self.has_producers or found.has_producers
             if index < len(segments) and (found.problem is not None or not self._continues(index)):

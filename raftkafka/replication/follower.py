@@ -268,7 +268,7 @@ def _truncate_to_divergence(
     )
     if offset < log.log_start_offset:  # After an unclean election, the leader has new records at offsets that this log has deleted.
         return _restart_log(replicas, partition, result)
-    if offset < log.clean_end_offset:  # After an unclean election, the cleaner has removed records because of those that diverge.
+    if offset < log.compacted_keys_end_offset():  # After an unclean election, the cleaner has used records that diverge.
         offset = log.log_start_offset
     _truncate(replicas, partition, min(offset, log.log_end_offset), reason="diverged")
     return FetchAction.MOVED

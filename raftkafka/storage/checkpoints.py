@@ -26,6 +26,11 @@ OFFSET_GAPS_FILE = "offset-gaps"
 
 A batch checksum does not cover the base offset. So in an unmarked log, recovery treats a gap in the unflushed data as corruption.
 """
+COMPACTED_KEYS_FILE = "compacted-keys-offset"
+"""A file that Apache Kafka does not have. The cleaner has used only records below this offset to remove older ones with the same keys.
+
+The cleaner's checkpoint cannot show that, because it omits an unfinished round, and a broker that has scanned a log does not trust it.
+"""
 GENERATION_FILE = "generation"
 """A file that Apache Kafka does not have. It holds a log's `Generation`, and exists only on brokers with several log directories."""
 CLEAN_SHUTDOWN_FILE = ".kafka_cleanshutdown"

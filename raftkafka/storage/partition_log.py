@@ -33,7 +33,7 @@ from raftkafka.storage import producer_snapshots
 from raftkafka.storage.batches.replicated import Portion, portions
 from raftkafka.storage.batches.validation import checked_batch, read_produced_batch
 from raftkafka.storage.bounds_file import UNKNOWN_OFFSET, BoundsRow, LogBounds
-from raftkafka.storage.checkpoints import GENERATION_FILE, LEADER_EPOCH_FILE, OFFSET_GAPS_FILE, PARTITION_METADATA_FILE
+from raftkafka.storage.checkpoints import COMPACTED_KEYS_FILE, GENERATION_FILE, LEADER_EPOCH_FILE, OFFSET_GAPS_FILE, PARTITION_METADATA_FILE
 from raftkafka.storage.cleaner import swap as cleaner_swap
 from raftkafka.storage.damage.holes import Hole
 from raftkafka.storage.damage.lost_commits import LostCommit, placed_commits
@@ -199,6 +199,7 @@ class PartitionLog:
         self.damage.set_restored(other.damage.is_restored)
         self.damage.is_unconfirmed = other.damage.is_unconfirmed
         self._recall_before = other._recall_before
+        self.note_compacted_keys(other.compacted_keys_end_offset())
 
     def failed(self, error: Exception) -> None:
         """Takes the log offline, because the content of its files is now unknown."""
@@ -581,6 +582,7 @@ class PartitionLog:
             self.epochs.clear()
             self.producers.clear()
             producer_snapshots.delete_all(self._disk, self.directory)
+            self._disk.delete(f"{self.directory}/{COMPACTED_KEYS_FILE}")
             if reuses_deleted_offsets and self.on_offset_lowered is not None:
                 self.on_offset_lowered(self, True)  # After a power failure, the former start offset would delete the new records.
         self._update_holes()
@@ -681,6 +683,20 @@ class PartitionLog:
             with _OfflineOnFailure(self):
                 write_new_file(self._disk, f"{self.directory}/{OFFSET_GAPS_FILE}", b"")
             self.has_gaps = True
+
+    def note_compacted_keys(self, end_offset: int) -> None:
+        """Records that the cleaner is about to remove records because of later ones below this offset."""
+        if end_offset > self.compacted_keys_end_offset():
+            with _OfflineOnFailure(self):
+                write_new_file(self._disk, f"{self.directory}/{COMPACTED_KEYS_FILE}", b"%d" % end_offset)
+
+    def compacted_keys_end_offset(self) -> int:
+        """Returns the highest offset that `note_compacted_keys` has recorded, or 0 if this log cannot have had that offset."""
+        path = f"{self.directory}/{COMPACTED_KEYS_FILE}"
+        with _OfflineOnFailure(self):
+            text = self._disk.read_file(path) if self._disk.exists(path) else b""
+        is_valid = text.isdigit() and len(text) <= len(str(self.log_end_offset)) and int(text) <= self.log_end_offset
+        return int(text) if is_valid else 0
 
     def swap_in(self, old: Sequence[LogSegment]) -> LogSegment:
         """Replaces these adjacent segments with their cleaned segment. Its files must be complete and durable."""

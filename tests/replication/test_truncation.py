@@ -191,7 +191,7 @@ def test_follower_that_has_compacted_with_diverging_records_fetches_its_whole_lo
     world.seed(2, (1, "?bxy"))
     log = world[2].logs.get(KEY)
     assert log is not None
-    log.clean_end_offset = 4
+    log.note_compacted_keys(4)
     world.create_topic(1, 2, isr=(1,), epoch=9)
     world.advance(SETTLE_MS)
     assert world[2].values() == ["a", "b", "c"]

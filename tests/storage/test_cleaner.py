@@ -43,7 +43,7 @@ def test_small_adjacent_segments_are_merged() -> None:
     suffixes = (".index", ".log", ".timeindex", ".txnindex", ".snapshot")
     assert [name for name in world.files() if name.endswith(suffixes) and name.partition(".")[0] not in kept] == []
     others = [name for name in world.files() if not name.endswith(suffixes)]
-    assert others == ["leader-epoch-checkpoint", "offset-gaps", "partition.metadata"]
+    assert others == ["compacted-keys-offset", "leader-epoch-checkpoint", "offset-gaps", "partition.metadata"]
 
 
 @pytest.mark.parametrize("compression", Compression)

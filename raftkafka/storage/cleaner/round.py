@@ -113,6 +113,7 @@ class CleaningRound:
         # Without this file, a recovery would replay a cleaned segment from a snapshot whose open transactions have lost their markers.
         log.segments.active.create_file()
         yield from self._sync_sources(log.log_end_offset if gathered.awaits_marker else keys.end_offset)
+        log.note_compacted_keys(keys.end_offset)
         self.result.end_offset = keys.end_offset
         self.result.memory_percent = keys.used_percent
         batch_filter = BatchFilter(log, keys, wall_ms=self._wall_ms, disabled_rules=self._disabled_rules)

@@ -31,7 +31,8 @@ MAX_NODES = 3
 def is_comparable(case: Case) -> bool:
     """Real processes cannot lose power, fill a disk or be isolated. A recovery step has checks that Apache Kafka need not pass."""
     is_simulated_only = case.has_power_failure or any(isinstance(step, WriteUncommitted) for step in case.steps)
-    return not is_simulated_only and case.node_count <= MAX_NODES and not {Action.FILL_DISKS, Action.RECOVER} & set(case.steps)
+    excluded_actions = {Action.FILL_DISKS, Action.RECOVER, Action.CONTINUE}
+    return not is_simulated_only and case.node_count <= MAX_NODES and excluded_actions.isdisjoint(case.steps)
 
 
 def sample() -> list[int]:

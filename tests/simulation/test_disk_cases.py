@@ -22,7 +22,7 @@ from raftkafka.simulation.disk_cases.cases import (
     Wait,
     Write,
 )
-from raftkafka.simulation.disk_cases.draw import draw_case, draw_outages, draw_with_sequel
+from raftkafka.simulation.disk_cases.draw import draw_case, draw_outages, draw_with_deletion, draw_with_sequel
 from raftkafka.simulation.disk_cases.simulated import run_case, run_seed
 from raftkafka.simulation.disk_cases.steps import CaseCluster
 
@@ -120,6 +120,18 @@ def test_seed_that_once_failed(seed: int) -> None:
     ],
 )
 def test_seed_with_a_deletion_passes(seed: int) -> None:
+    run_case(draw_with_deletion(seed))
+
+
+@pytest.mark.parametrize(
+    "seed",
+    [
+        pytest.param(123, id="a compacted log that diverges after a scan at startup"),
+        pytest.param(1303, id="a compacted log that diverges after a kill during a round of the cleaner"),
+    ],
+)
+def test_seed_with_stale_leaders_passes(seed: int) -> None:
+    assert Action.ELECT_STALE_REPLICA in draw_case(seed).steps
     run_seed(seed)
 
 

@@ -230,6 +230,7 @@ class Action(enum.StrEnum):
     EXPIRE = "let retention delete the oldest segments"
     FILL_DISKS = "leave each disk just enough space for the batches that it lacks"
     RECOVER = "recover the cluster, and give up the records that the leader lacks"
+    ELECT_STALE_REPLICA = "run an unclean election while the other replicas are down"
     CONTINUE = "let the producers continue, as they do at the end of the case"
 
 

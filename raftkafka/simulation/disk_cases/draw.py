@@ -93,6 +93,14 @@ _REMOVALS = (Operation.REMOVE, Operation.MOVE_AWAY, Operation.MOVE_BESIDE, Opera
 
 def draw_case(seed: int) -> Case:
     """Returns the case of a seed."""
+    rng = random.Random(f"{seed}/stale-leaders")
+    if rng.random() < 0.12:
+        return attrs.evolve(_with_stale_leaders(_layout(seed, rng), rng), later_steps=_later_steps(rng))
+    return draw_with_deletion(seed)
+
+
+def draw_with_deletion(seed: int) -> Case:
+    """Returns the case of a seed, without the choice of stale leaders."""
     rng = random.Random(f"{seed}/deletion")
     if rng.random() < 0.1:
         return attrs.evolve(_before_replay(_layout(seed, rng), rng), later_steps=_later_steps(rng))
@@ -305,6 +313,34 @@ def _after_late_commit(layout: Case, rng: random.Random) -> Case:
         damages = _partition_damages(attrs.evolve(layout, replicas=(node_id,)), rng)
         steps += rng.choice(([copy], [copy], damages))
     return _case(layout, _without_power_failures([*steps, *_starts(layout.replicas, rng)]))
+
+
+def _with_stale_leaders(layout: Case, rng: random.Random) -> Case:
+    """The replicas run one at a time, and the operator elects each of them. All their logs then diverge, before they meet again."""
+    node_count, replication_factor = rng.choice(((3, 2), (3, 2), (5, 3)))
+    replicas = tuple(rng.sample(range(1, node_count + 1), replication_factor))
+    backoff_ms = rng.choice((None, None, 100))
+    layout = attrs.evolve(layout, node_count=node_count, replicas=replicas, min_isr=1, cleaner_backoff_ms=backoff_ms)
+    steps = _history(layout, rng, ())
+    leader, *stale = rng.sample(replicas, len(replicas))
+    for node_id in stale:
+        steps += [*_stops([node_id], rng), Action.WAIT_UNTIL_HEALTHY, *_writes(rng)]
+    for _ in range(rng.randint(1, 3)):
+        steps += [*_lone_writes(layout, rng), *_stops([leader], rng)]
+        leader = rng.choice([node_id for node_id in replicas if node_id != leader])
+        steps += [Start(node_ids=(leader,)), Action.ELECT_STALE_REPLICA]
+        steps += [Action.CONTINUE] if rng.random() < 0.3 else []
+    steps += [*_lone_writes(layout, rng), *_starts([node_id for node_id in replicas if node_id != leader], rng)]
+    return _case(layout, _without_power_failures(steps))
+
+
+def _lone_writes(layout: Case, rng: random.Random) -> list[Step]:
+    """Returns what happens to a leader without followers: it may get no records or many, and may delete or compact some."""
+    batch_count = rng.choice((0, 1, 5, 30))
+    steps: list[Step] = [Write(batch_count=batch_count)] if batch_count else []
+    if not layout.is_compacted and rng.random() < 0.3:
+        steps.append(DeleteRecords(share=rng.choice((rng.random(), rng.uniform(0.8, 1)))))
+    return [*steps, *_gap(rng.choice((0, 700, CHECKPOINT_WAIT_MS)))]
 
 
 def _with_second_outage(case: Case, rng: random.Random) -> Case:

@@ -135,6 +135,13 @@ class Ledger:
             if transaction.marker is not None and not _is_proved(transaction, (leader, after_damage)):
                 transaction.has_lost_outcome = True
 
+    def continue_from(self, leader: StoredLog) -> None:
+        """Gives up all that a stale leader lacks. The last values in its log are the latest ones again, so no cleaner may remove them."""
+        self.accept_loss(leader, after_damage=leader)
+        for batch in leader.batches:
+            if batch.crc in self._written:
+                self._latest[self._written[batch.crc].first_record.key] = batch.crc
+
     def give_up_unnoticed_end(self, leader: StoredLog) -> bool:
         """Gives up the batches after a leader's end whose loss no node could notice, and returns whether there are any.
 

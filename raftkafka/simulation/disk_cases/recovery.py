@@ -65,6 +65,16 @@ class Operator:
             raise Violation(f"{topic}-0 has no leader after an unclean election", invariant=INVARIANT)
         return leader
 
+    def elect_stale_replica(self, node_id: int, topic: str) -> None:
+        """Repeats an unclean election until this replica leads. The controller may not have noticed yet that the others are down."""
+
+        def leads() -> bool:
+            self._admin.elect(UNCLEAN, topic)
+            return self._wire.find_leader(topic) == node_id
+
+        if not wait_until(self._runtime, leads):
+            raise Violation(f"an unclean election does not make node {node_id} the leader of {topic}-0", invariant=INVARIANT)
+
     def restart(self, node_id: int) -> None:
         self._say(f"restart node {node_id}")
         self._runtime.stop([node_id], Shutdown.GRACEFUL)

@@ -40,7 +40,7 @@ from raftkafka.simulation.disk_cases.producers import Producer, TransactionalPro
 from raftkafka.simulation.disk_cases.recovery import Operator
 from raftkafka.simulation.disk_cases.replicas import Replicas
 from raftkafka.simulation.disk_cases.runtime import Runtime, wait_until
-from raftkafka.simulation.disk_cases.stored_logs import BatchId, StoredLog, has_future_log
+from raftkafka.simulation.disk_cases.stored_logs import BatchId, StoredLog, has_future_log, stored_high_watermark
 from raftkafka.simulation.disk_cases.wire import Wire
 from raftkafka.simulation.world import Violation
 
@@ -236,6 +236,8 @@ class CaseCluster:
             case Action.FILL_DISKS:
                 for node_id in self.case.node_ids:
                     self.runtime.limit_space(node_id, SPARE_BYTES + self.replicas.lacking_bytes(node_id))
+            case Action.ELECT_STALE_REPLICA:
+                self._elect_stale_replica()
             case Action.RECOVER | Action.CONTINUE:
                 raise ValueError(f"only a `CaseRun` can {action}")
             case _:
@@ -248,6 +250,22 @@ class CaseCluster:
             if batch.id in self.replicas.uncommitted:
                 self.replicas.uncommitted.remove(batch.id)
                 self.ledger.acknowledged(batch.id)
+
+    def _elect_stale_replica(self) -> None:
+        """Makes the only running replica the leader, and gives up all records that it lacks."""
+        (node_id,) = set(self.admin.replicas).intersection(self.wire.running())
+        self._change_disks(lambda: None)  # The ledger learns where the markers are.
+        for topic in TOPICS:
+            self.operator.elect_stale_replica(node_id, topic)
+            self.consents.append(topic)
+            logs = self.replicas.read(topic)
+            self.given_up[topic] |= readable_ids(logs) - logs[node_id].ids
+        logs = self.replicas.read(TOPIC)
+        self.ledger.continue_from(logs[node_id])
+        for other in self.admin.replicas:  # After a kill, the records above the stored high watermark look like an ordinary divergence.
+            high_watermark = stored_high_watermark(self.runtime.files(other), TOPIC)
+            self.ledger.kept -= {batch_id for batch_id in logs[other].ids - logs[node_id].ids if batch_id[0] >= high_watermark}
+        self.ledger.forget_open_transactions()
 
     def _expire(self) -> None:
         for retention_bytes in (2 * self.case.segment_bytes, -1):

@@ -371,6 +371,8 @@ class PartitionLog:
                 self.failed(error)
                 raise
             size_bytes += len(portion.data)
+        if first_offset == self.log_start_offset:  # The row of an empty log has no leader epoch.
+            self.bounds_row.write(self.bounds)
         return AppendResult(first_offset, self.log_end_offset - 1, NO_TIME, False, size_bytes, self.log_start_offset)
 
     def append_hole(self, records: Buffer, uncommitted: Collection[tuple[int, int]]) -> None:

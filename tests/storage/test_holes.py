@@ -1034,6 +1034,39 @@ def test_deleted_records_stay_deleted_if_the_checkpoint_is_corrupt(how: str) -> 
     assert world.values() == VALUES[15:]
 
 
+@pytest.mark.parametrize("how", STOPS)
+@pytest.mark.parametrize("tail_count", [1, 3], ids=["as long", "longer"])
+def test_restored_log_with_a_newer_epoch_at_the_recorded_end_is_incomplete(how: str, tail_count: int) -> None:
+    """A leader had committed a record of the older epoch in place of that tail, so the stored high watermark does not cover the tail."""
+    world = LogWorld(ONE_SEGMENT)
+    world.append(b"first", epoch=0)
+    for _ in range(tail_count):
+        world.append(b"uncommitted", epoch=1)
+    stop(world, "stopped")
+    backup = {path: world.disk.read_file(path) for path in world.disk.files_in(DIRECTORY)}
+    world.restart()
+    world.log.truncate_to(1, Reason.DIVERGENCE)
+    world.append(b"committed", epoch=0)
+    world.manager.checkpoint({KEY: 2})
+    stop(world, how)
+    for path, data in backup.items():
+        world.disk.replace_file(path, data)
+    world.restart()
+    assert KEY in world.manager.verification.incomplete
+    assert world.manager.checkpointed_high_watermark(KEY) == 0
+
+
+def test_follower_that_appends_to_an_emptied_log_is_complete_after_a_kill() -> None:
+    leader, follower = LogWorld(ONE_SEGMENT), LogWorld(ONE_SEGMENT)
+    for offset in range(2):
+        follower.log.advance_log_start(offset)
+        leader.append(b"value", epoch=3)
+        follower.log.append_as_follower(leader.log.read(offset, max_bytes=1 << 20).records[0])
+    stop(follower, "killed")
+    follower.restart()
+    assert not follower.manager.verification.incomplete
+
+
 def test_start_with_an_offline_log_does_not_make_its_deleted_records_seem_restored() -> None:
     world = filled()
     start_offset = world.log.segments[2].base_offset

@@ -29,6 +29,7 @@ from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.storage.bounds_file import (
     BOUNDS_FILE,
     UNFINISHED_BOUNDS_FILE,
+    UNKNOWN_OFFSET,
     BoundsFile,
     BoundsRow,
     LogBounds,
@@ -255,6 +256,9 @@ class LogVerification:
         if aborts and aborts[-1].last_offset >= log.log_end_offset:
             log.damage.expect_end(LogBounds(end_offset=aborts[-1].last_offset + 1))
             return f"the log ends at offset {log.log_end_offset}, but had an abort marker at offset {aborts[-1].last_offset}"
+        if expected.knows_end and _has_newer_epoch_at_end(log, expected.bounds):
+            directory.high_watermarks.pop(TopicPartition(log.topic, log.partition), None)  # It belongs to other records.
+            return f"the record at offset {expected.bounds.end_offset - 1} has a newer leader epoch than {expected.bounds.last_epoch}"
         # A kill can leave one append unrecorded, but that needs no scan.
         if expected.knows_end and log.damage.is_unconfirmed and 0 < expected.bounds.end_offset < log.log_end_offset:
             return f"the log ends at offset {log.log_end_offset} instead of {expected.bounds.end_offset}"
@@ -324,6 +328,13 @@ class LogVerification:
         self._observe(observed("checkpoint-not-written", path=directory.file(BOUNDS_FILE), reason=str(error)))
         with contextlib.suppress(DiskError):
             self._disk.rename(directory.file(BOUNDS_FILE), directory.file(UNFINISHED_BOUNDS_FILE))
+
+
+def _has_newer_epoch_at_end(log: PartitionLog, recorded: LogBounds) -> bool:
+    """Returns whether a log has the uncommitted record of a later leader in place of its recorded last record, as a backup may."""
+    knows_epoch = recorded.last_epoch > 0 or recorded.first_file_offset != UNKNOWN_OFFSET  # Earlier releases recorded neither.
+    had_records = recorded.start_offset < recorded.end_offset
+    return knows_epoch and had_records and log.epochs.epoch_at(recorded.end_offset - 1) > recorded.last_epoch
 
 
 def _may_vanish(previous: RecordedLogs, key: PartitionKey) -> bool:

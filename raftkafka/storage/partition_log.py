@@ -248,13 +248,16 @@ class PartitionLog:
         sealed_end_offset = self._segments.active.base_offset
         sealed_bytes = self._segments.bytes_between(start_offset=self.log_start_offset, end_offset=sealed_end_offset)
         oldest = self._retired[0] if self._retired else self._segments[0]
+        # If all files are missing, the one that contains the log start offset may return, and must not seem to be a restored one.
+        has_lost_all_files = self.damage.expected_end_offset > self.log_end_offset == self.deleted_end_offset
+        knows_files = self.knows_files and not has_lost_all_files
         return LogBounds(
-            min_start_offset=self.deleted_end_offset if self.knows_files else self.log_start_offset,
+            min_start_offset=self.deleted_end_offset if knows_files else self.log_start_offset,
             end_offset=self.damage.expected_end_offset or self.log_end_offset,
             sealed_end_offset=sealed_end_offset,
             sealed_bytes=sealed_bytes,
             index_checksum=self._segments.index_checksum(self.log_start_offset),
-            first_file_offset=oldest.base_offset if self.knows_files else UNKNOWN_OFFSET,
+            first_file_offset=oldest.base_offset if knows_files else UNKNOWN_OFFSET,
             last_epoch=max(self.last_record_epoch, self.damage.expected_last_epoch),
         )
 

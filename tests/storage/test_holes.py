@@ -1067,6 +1067,20 @@ def test_follower_that_appends_to_an_emptied_log_is_complete_after_a_kill() -> N
     assert not follower.manager.verification.incomplete
 
 
+def test_only_segment_that_returns_does_not_bring_its_deleted_records_back() -> None:
+    world = filled(ONE_SEGMENT)
+    world.log.advance_log_start(3)
+    path = world.log.segments.active.log_path
+    stop(world, "stopped")
+    data = world.disk.read_file(path)
+    world.disk.remove_externally(path)
+    world.restart()
+    stop(world, "stopped")
+    world.disk.replace_file(path, data)
+    world.restart()
+    assert world.values() == VALUES[3:]
+
+
 def test_start_with_an_offline_log_does_not_make_its_deleted_records_seem_restored() -> None:
     world = filled()
     start_offset = world.log.segments[2].base_offset

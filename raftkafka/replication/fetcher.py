@@ -224,6 +224,10 @@ class LeaderFetcher:
         target.requested_offset = log.log_end_offset if refetch is None else refetch.fetch_offset(log)
         target.request_number = self._next_request
         target.in_session = True
+        # A fetch session omits a partition without news, but a damaged follower needs a response before it can begin.
+        awaits_response = refetch is not None and not refetch.has_begun
+        # A log that ends too early may be a backup with an uncommitted tail, which the stored high watermark would cover.
+        may_be_backup = log.damage.expected_end_offset > 0
         return FetchPartition(
             None,
             key.topic_id,
@@ -233,8 +237,7 @@ class LeaderFetcher:
             current_leader_epoch=partition.leader_epoch,
             last_fetched_epoch=UNKNOWN_EPOCH if refetch is not None and refetch.has_begun else log.epochs.latest_epoch,
             log_start_offset=NO_REPLICA if partition.is_leaving or refetch is not None else log.log_start_offset,
-            # A fetch session omits a partition without news, but a damaged follower needs a response before it can begin.
-            high_watermark=UNKNOWN_OFFSET if refetch is not None and not refetch.has_begun else partition.high_watermark,
+            high_watermark=UNKNOWN_OFFSET if awaits_response or may_be_backup else partition.high_watermark,
         )
 
     def response(self, response: FetchResponseData, now_ms: int) -> None:

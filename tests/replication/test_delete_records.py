@@ -219,3 +219,19 @@ def test_follower_whose_committed_records_diverge_keeps_none_before_the_later_st
     world.advance(1_000)
     assert world[1].values() == list("wxyz")
     assert world[1].disk.exists(f"{world[1].partition().log.directory}.1-stray")
+
+
+def test_follower_that_has_lost_its_end_keeps_no_records_before_the_later_start_of_the_leader() -> None:
+    """Its files may be a backup with an uncommitted tail. Its stored high watermark then belongs to other files."""
+    world = World()
+    world.seed(1, (1, "ab??"))
+    world.seed(2, (2, "efgh"), start_offset=4)
+    world.partition_network((1, 2))
+    world.create_topic(2, 1, isr=(2,), epoch=2)
+    world[1].partition().high_watermark = 4
+    world[1].partition().log.damage.expected_end_offset = 8
+    world[2].partition().log.deleted_end_offset = 0
+    world.heal()
+    world.advance(1_000)
+    assert world[1].values() == list("efgh")
+    assert world[1].disk.exists(f"{world[1].partition().log.directory}.1-stray")

@@ -94,13 +94,15 @@ _REMOVALS = (Operation.REMOVE, Operation.MOVE_AWAY, Operation.MOVE_BESIDE, Opera
 def draw_case(seed: int) -> Case:
     """Returns the case of a seed."""
     rng = random.Random(f"{seed}/stale-leaders")
-    if rng.random() < 0.12:
-        return attrs.evolve(_with_stale_leaders(_layout(seed, rng), rng), later_steps=_later_steps(rng))
+    chance = rng.random()
+    if chance < 0.2:
+        situation = _with_stale_leaders if chance < 0.12 else _with_restored_tail
+        return attrs.evolve(situation(_layout(seed, rng), rng), later_steps=_later_steps(rng))
     return draw_with_deletion(seed)
 
 
 def draw_with_deletion(seed: int) -> Case:
-    """Returns the case of a seed, without the choice of stale leaders."""
+    """Returns the case of a seed, without the choice of stale leaders or of a restored tail."""
     rng = random.Random(f"{seed}/deletion")
     if rng.random() < 0.1:
         return attrs.evolve(_before_replay(_layout(seed, rng), rng), later_steps=_later_steps(rng))
@@ -313,6 +315,29 @@ def _after_late_commit(layout: Case, rng: random.Random) -> Case:
         damages = _partition_damages(attrs.evolve(layout, replicas=(node_id,)), rng)
         steps += rng.choice(([copy], [copy], damages))
     return _case(layout, _without_power_failures([*steps, *_starts(layout.replicas, rng)]))
+
+
+def _with_restored_tail(layout: Case, rng: random.Random) -> Case:
+    """A replica has truncated its uncommitted tail, and gets it back from a backup. The committed records may have an older epoch."""
+    leader, diverged = rng.sample((1, 2, 3), 2)
+    is_late_commit = rng.random() < 0.5
+    layout = attrs.evolve(layout, node_count=3, replicas=(leader, diverged), min_isr=2 if is_late_commit else 1)
+    steps = _history(layout, rng, ())
+    if is_late_commit:
+        steps += [MoveLeader(node_id=leader), Stop(node_ids=(diverged,), shutdown=Shutdown.GRACEFUL), Action.WAIT_UNTIL_HEALTHY]
+        steps += [WriteUncommitted(node_id=leader, batch_count=rng.choice((1, 4))), *_stops([leader], rng)]
+        steps += [Start(node_ids=(diverged,)), Action.WAIT_UNTIL_HEALTHY]
+    else:
+        steps += [MoveLeader(node_id=diverged)]
+    steps += [WriteUncommitted(node_id=diverged, batch_count=rng.choice((1, 4, 12))), *_stops([diverged], rng), Backup()]
+    steps += [Start(node_ids=(leader,))] if is_late_commit else []
+    steps += [Action.WAIT_UNTIL_HEALTHY, Start(node_ids=(diverged,)), Action.WAIT_UNTIL_HEALTHY, Action.COMMIT_TAIL]
+    steps += [Write(batch_count=rng.choice((1, 5, 25)))] if rng.random() < 0.6 else []
+    restore = Damage(node_id=diverged, operation=Operation.RESTORE, place=Place.PARTITION)
+    oldest = Damage(node_id=leader, operation=Operation.REMOVE, place=Place.SEGMENT_WITH_INDEXES)
+    removals = [oldest] * rng.choice((0, rng.randint(1, 6)))
+    steps += [Wait(duration_ms=CHECKPOINT_WAIT_MS), *_stops(layout.replicas, rng), restore, *removals, *_starts(layout.replicas, rng)]
+    return _case(layout, _without_power_failures(steps))
 
 
 def _with_stale_leaders(layout: Case, rng: random.Random) -> Case:

@@ -1067,6 +1067,18 @@ def test_follower_that_appends_to_an_emptied_log_is_complete_after_a_kill() -> N
     assert not follower.manager.verification.incomplete
 
 
+@pytest.mark.parametrize("how", STOPS)
+def test_deletion_whose_segments_are_gone_survives_the_loss_of_its_checkpoint(how: str) -> None:
+    """The followers that have missed the deletion learn it from `deleted_end_offset`."""
+    world = filled()
+    after_retention(world)
+    start_offset = world.log.log_start_offset
+    stop(world, how)
+    world.disk.remove_externally(f"{DIRECTORY.rpartition('/')[0]}/{LOG_START_OFFSET_FILE}")
+    world.restart()
+    assert world.log.deleted_end_offset == start_offset > 0
+
+
 def test_only_segment_that_returns_does_not_bring_its_deleted_records_back() -> None:
     world = filled(ONE_SEGMENT)
     world.log.advance_log_start(3)

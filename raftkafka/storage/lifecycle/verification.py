@@ -113,10 +113,10 @@ class LogVerification:
         bounds = self._recorded_bounds(directory, key)
         if bounds is None:
             return
-        has_deleted_records = bounds.first_file_offset < bounds.start_offset
+        knows_deletions = bounds.first_file_offset != UNKNOWN_OFFSET
         has_checksum = directory in self._previous and self._previous[directory].has_checksum
         is_more_reliable = (directory.clean and has_checksum) or directory.has_lost(LOG_START_OFFSET_FILE)
-        if bounds.min_start_offset < directory.log_start_offsets.get(place, 0) or (has_deleted_records and is_more_reliable):
+        if bounds.min_start_offset < directory.log_start_offsets.get(place, 0) or (knows_deletions and is_more_reliable):
             directory.log_start_offsets[place] = bounds.min_start_offset
 
     def expectation(self, directory: LogDirectory, key: PartitionKey, place: TopicPartition) -> Expectation | None:

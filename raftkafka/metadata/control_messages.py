@@ -104,8 +104,8 @@ class LogReport:
 
     @property
     def final_epoch(self) -> int:
-        """The leader epoch in which the log had ended, including any lost records."""
-        return max(self.last_epoch, self.expected_last_epoch) if self.expected_end_offset else self.last_epoch
+        """The leader epoch in which the log had ended, including any lost records. A backup in its place may end in a newer epoch."""
+        return self.expected_last_epoch if self.expected_end_offset else self.last_epoch
 
 
 @attrs.frozen(kw_only=True)

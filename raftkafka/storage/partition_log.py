@@ -258,7 +258,7 @@ class PartitionLog:
             sealed_bytes=sealed_bytes,
             index_checksum=self._segments.index_checksum(self.log_start_offset),
             first_file_offset=oldest.base_offset if knows_files else UNKNOWN_OFFSET,
-            last_epoch=max(self.last_record_epoch, self.damage.expected_last_epoch),
+            last_epoch=self.damage.expected_last_epoch if self.damage.expected_end_offset else max(self.last_record_epoch, 0),
         )
 
     @property

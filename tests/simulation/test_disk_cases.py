@@ -135,6 +135,18 @@ def test_seed_with_stale_leaders_passes(seed: int) -> None:
     run_seed(seed)
 
 
+@pytest.mark.parametrize(
+    "seed",
+    [
+        pytest.param(5111, id="the other replica has the committed records"),
+        pytest.param(5112, id="the other replica has lost the committed records"),
+    ],
+)
+def test_seed_with_a_restored_tail_passes(seed: int) -> None:
+    assert Action.COMMIT_TAIL in draw_case(seed).steps
+    run_seed(seed)
+
+
 def test_seed_repeats_its_run() -> None:
     first: list[str] = []
     second: list[str] = []

@@ -246,19 +246,21 @@ class LogVerification:
 
     def _why_incomplete(self, directory: LogDirectory, log: PartitionLog, expected: Expectation) -> str | None:
         """Returns why the log may lack records at its end, or None."""
-        if expected.knows_start and log.log_end_offset < expected.bounds.end_offset:
+        if expected.knows_end and _has_newer_epoch_at_end(log, expected.bounds):
             log.damage.expect_end(expected.bounds)
+            directory.high_watermarks.pop(TopicPartition(log.topic, log.partition), None)  # It belongs to other records.
+            return f"the log had ended in leader epoch {expected.bounds.last_epoch}, but has records of a newer one there"
+        if expected.knows_start and log.log_end_offset < expected.bounds.end_offset:
+            # After a reboot, the recorded epoch may be outdated.
+            log.damage.expect_end(expected.bounds._replace(last_epoch=max(expected.bounds.last_epoch, log.last_record_epoch)))
             return f"the log ends at offset {log.log_end_offset} instead of {log.damage.expected_end_offset}"
         if expected.knows_end and 0 <= log.last_record_epoch < expected.bounds.last_epoch:
             log.damage.expect_end(expected.bounds)
             return f"the log ends in leader epoch {log.last_record_epoch} instead of {expected.bounds.last_epoch}"
         aborts = log.segments.active.transaction_index.entries
         if aborts and aborts[-1].last_offset >= log.log_end_offset:
-            log.damage.expect_end(LogBounds(end_offset=aborts[-1].last_offset + 1))
+            log.damage.expect_end(LogBounds(end_offset=aborts[-1].last_offset + 1, last_epoch=max(log.last_record_epoch, 0)))
             return f"the log ends at offset {log.log_end_offset}, but had an abort marker at offset {aborts[-1].last_offset}"
-        if expected.knows_end and _has_newer_epoch_at_end(log, expected.bounds):
-            directory.high_watermarks.pop(TopicPartition(log.topic, log.partition), None)  # It belongs to other records.
-            return f"the record at offset {expected.bounds.end_offset - 1} has a newer leader epoch than {expected.bounds.last_epoch}"
         # A kill can leave one append unrecorded, but that needs no scan.
         if expected.knows_end and log.damage.is_unconfirmed and 0 < expected.bounds.end_offset < log.log_end_offset:
             return f"the log ends at offset {log.log_end_offset} instead of {expected.bounds.end_offset}"

@@ -249,7 +249,9 @@ def diverging_epoch(partition: Partition, context: FetchContext, requested: Fetc
         has_uncommitted_tail = requested.high_watermark < requested.fetch_offset == end_offset
         # Committed records diverge only after an unclean election. The follower would keep those that this log has lost, but not deleted.
         keeps_given_up_records = log.deleted_end_offset < end_offset < requested.high_watermark
-        if (has_uncommitted_tail or keeps_given_up_records) and (progress is None or progress.log_end_offset < end_offset):
+        # An earlier process of the follower may have had other files.
+        was_verified = progress is not None and progress.broker_epoch == context.replica_epoch and progress.log_end_offset >= end_offset
+        if (has_uncommitted_tail or keeps_given_up_records) and not was_verified:
             # The follower must restart its log before its fetches count. Otherwise it could be elected with records that diverge.
             raise ApiError(ErrorCode.OFFSET_OUT_OF_RANGE, f"{partition} has deleted the records that would verify the follower's log")
     return (epoch, end_offset) if epoch < last_fetched_epoch or end_offset < requested.fetch_offset else None

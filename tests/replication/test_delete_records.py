@@ -221,7 +221,8 @@ def test_follower_whose_committed_records_diverge_keeps_none_before_the_later_st
     assert world[1].disk.exists(f"{world[1].partition().log.directory}.1-stray")
 
 
-def test_follower_that_has_lost_its_end_keeps_no_records_before_the_later_start_of_the_leader() -> None:
+@pytest.mark.parametrize("earlier_end_offset", [-1, 8])
+def test_follower_that_has_lost_its_end_keeps_no_records_before_the_later_start_of_the_leader(earlier_end_offset: int) -> None:
     """Its files may be a backup with an uncommitted tail. Its stored high watermark then belongs to other files."""
     world = World()
     world.seed(1, (1, "ab??"))
@@ -230,6 +231,7 @@ def test_follower_that_has_lost_its_end_keeps_no_records_before_the_later_start_
     world.create_topic(2, 1, isr=(2,), epoch=2)
     world[1].partition().high_watermark = 4
     world[1].partition().log.damage.expected_end_offset = 8
+    world[2].partition().leader.followers[1].log_end_offset = earlier_end_offset  # A restart of a follower begins no leader epoch.
     world[2].partition().log.deleted_end_offset = 0
     world.heal()
     world.advance(1_000)

@@ -147,6 +147,10 @@ def test_seed_with_a_restored_tail_passes(seed: int) -> None:
     run_seed(seed)
 
 
+def test_replica_with_a_corrupt_batch_that_the_others_have_compacted_away_may_need_the_consent() -> None:
+    run_seed(427678593)
+
+
 def test_seed_repeats_its_run() -> None:
     first: list[str] = []
     second: list[str] = []

@@ -185,8 +185,11 @@ class Replicas:
         """Forgets the batches that the cluster has given up, because new ones reuse their offsets. The remaining ones are committed."""
         self._has_given_up_records = self.may_have_lost_records(TOPIC)
         self.uncommitted.clear()
-        self._with_apparent_hole.clear()
-        self._ever_stored[TOPIC] = readable_ids(self.read(TOPIC)) - self._deleted
+        logs = self.read(TOPIC)
+        # A replica may have a corrupt batch that no read has found, and that the cleaners of the others have removed.
+        with_corruption = {node_id for node_id, log in logs.items() if log.has_unreadable_bytes and not log.accepted_loss}
+        self._with_apparent_hole = with_corruption if self._case.is_compacted else set()
+        self._ever_stored[TOPIC] = readable_ids(logs) - self._deleted
 
     def may_have_lost_records(self, topic: str) -> bool:
         """Returns whether a batch is missing from every replica, or a power failure may have lost one."""

@@ -162,6 +162,8 @@ class PartitionLog:
         """
         self.log_end_offset = max(self._segments.active.next_offset, log_start_offset)
         """The offset of the next record. Only this class may change it."""
+        self.restart_count = 0
+        """How often this object has removed all its records and started anew."""
         self.clean_end_offset = 0
         """The offset below which the log has been compacted, or 0 if it has not been or this is unknown."""
         self._flush = FlushState(min(recovery_point, self.log_end_offset))
@@ -572,6 +574,7 @@ class PartitionLog:
         """Removes all records, and restarts the empty log at `offset`."""
         self._check_online()
         self._has_changed = True
+        self.restart_count += 1
         self._remove_checkpoint()
         self._lower_recovery_point(0)
         self.bounds_row.write(LogBounds(min_start_offset=max(offset, self.log_start_offset)))

@@ -166,5 +166,10 @@ def test_truncation_by_a_recovery_survives_a_power_failure() -> None:
     SEARCHES["log"].run(868184373, NO_RULES)
 
 
+def test_move_keeps_no_batch_of_a_source_that_restarts_at_its_end() -> None:
+    """In this seed such a batch opened a transaction again after a kill."""
+    SEARCHES["log"].run(427679337, NO_RULES)
+
+
 def test_recovery_from_the_oldest_snapshot_reopens_no_deleted_transaction() -> None:
     SEARCHES["log"].run(903186278, NO_RULES)

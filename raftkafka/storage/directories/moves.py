@@ -44,6 +44,8 @@ class LogMove:
     target: LogDirectory
     generation: Generation
     generation_path: str
+    restart_count: int
+    """The `restart_count` of the log when the copy began. No batch from before a restart belongs to the log, even below its start."""
     syncing: bool = False
     synced: bool = False
 
@@ -105,7 +107,10 @@ class LogMoves:
             log_start_offset=log.first_batch_offset(),
         )
         copy.segments.active.create_file()  # If the log has no records, only this file tells a later startup where it begins.
-        move = self._moves[log.key] = LogMove(log=log, copy=copy, target=target, generation=generation, generation_path=generation_path)
+        move = LogMove(
+            log=log, copy=copy, target=target, generation=generation, generation_path=generation_path, restart_count=log.restart_count
+        )
+        self._moves[log.key] = move
         self._observe(observed("log-move-began", partition=f"{log.topic}-{log.partition}", source=log.directory, target=path))
         return move
 
@@ -165,8 +170,8 @@ def _copy_chunk(move: LogMove) -> int:
     if log.offline_reason is not None:
         raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, log.offline_reason)
     ends_too_early = copy.log_end_offset < log.log_start_offset and copy.log_end_offset < log.first_batch_offset()
-    starts_too_late = copy.log_start_offset > log.log_start_offset  # The source has restarted after an unclean election.
-    if ends_too_early or starts_too_late:
+    if ends_too_early or move.restart_count != log.restart_count:
+        move.restart_count = log.restart_count
         copy.truncate_fully_and_start_at(log.first_batch_offset(), Reason.COPY)
     copy.truncate_to(max(copy.log_start_offset, matching_end_offset(log, copy)), Reason.COPY)
     read = log.read(max(copy.log_end_offset, log.log_start_offset), max_bytes=CHUNK_BYTES, verify_all=True)

@@ -138,7 +138,7 @@ def test_seed_with_stale_leaders_passes(seed: int) -> None:
 @pytest.mark.parametrize(
     "seed",
     [
-        pytest.param(5111, id="the other replica has the committed records"),
+        pytest.param(5358, id="the other replica has the committed records"),
         pytest.param(5112, id="the other replica has lost the committed records"),
     ],
 )

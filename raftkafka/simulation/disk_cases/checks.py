@@ -42,6 +42,8 @@ class Checks:
         self._check_stored_high_watermarks(everything.end_offset or 0, when)
         if self._replicas.intact(TOPIC) and TOPIC not in self._cluster.consents:
             self._ledger.require_none_deleted(everything.batches, when)
+            if not self._case.has_power_failure and self._replicas.buried_tail_offset is None:
+                self._ledger.require_none_replaced(everything.batches, self._replicas.uncommitted, when)
         if not has_open_transactions:
             self._ledger.require_all_committed(committed.batches, self._cluster.leader_log(), when)
 

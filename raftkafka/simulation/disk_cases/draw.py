@@ -336,8 +336,12 @@ def _with_restored_tail(layout: Case, rng: random.Random) -> Case:
     restore = Damage(node_id=diverged, operation=Operation.RESTORE, place=Place.PARTITION)
     oldest = Damage(node_id=leader, operation=Operation.REMOVE, place=Place.SEGMENT_WITH_INDEXES)
     removals = [oldest] * rng.choice((0, rng.randint(1, 6)))
-    steps += [Wait(duration_ms=CHECKPOINT_WAIT_MS), *_stops(layout.replicas, rng), restore, *removals, *_starts(layout.replicas, rng)]
-    return _case(layout, _without_power_failures(steps))
+    outage = [*_stops(layout.replicas, rng), restore, *removals, *_starts(layout.replicas, rng)]
+    if not removals and rng.random() < 0.6:  # The leader keeps running, so it remembers how far the follower had fetched.
+        outage = [*_stops([diverged], rng), restore, Start(node_ids=(diverged,))]
+    if rng.random() < 0.4:
+        steps.append(DeleteRecords(share=rng.uniform(0.3, 1)))
+    return _case(layout, _without_power_failures([*steps, Wait(duration_ms=CHECKPOINT_WAIT_MS), *outage]))
 
 
 def _with_stale_leaders(layout: Case, rng: random.Random) -> Case:

@@ -252,6 +252,13 @@ class Ledger:
             text = f"{when}, a consumer receives the values at {offsets_of(back)}, but not the tombstones of their keys"
             raise Violation(text, invariant="no deleted key returns")
 
+    def require_none_replaced(self, received: Iterable[Batch], uncommitted: Collection[BatchId], when: str) -> None:
+        """Checks that a consumer has received no uncommitted batch in place of an acknowledged one, even if a user has deleted that one."""
+        acknowledged_offsets = {base_offset for base_offset, _ in self._acknowledged | self._deleted}
+        if replacing := [batch.id for batch in received if batch.id in uncommitted and batch.base_offset in acknowledged_offsets]:
+            text = f"{when}, a consumer receives uncommitted batches at {offsets_of(replacing)}, where others were acknowledged"
+            raise Violation(text, invariant="no invented record appears")
+
     def require_none_aborted(self, received: Iterable[Batch], when: str) -> None:
         """Checks what a `read_committed` consumer has received. It cannot recognize a batch whose producer id is corrupt."""
         undeleted = (batch for batch in received if batch.id not in self._deleted)

@@ -171,5 +171,10 @@ def test_move_keeps_no_batch_of_a_source_that_restarts_at_its_end() -> None:
     SEARCHES["log"].run(427679337, NO_RULES)
 
 
+def test_converted_group_assigns_no_partition_of_a_deleted_topic() -> None:
+    """In this seed the topic is created again with fewer partitions, just before the conversion of the classic group."""
+    SEARCHES["groups"].run(526631872, NO_RULES)
+
+
 def test_recovery_from_the_oldest_snapshot_reopens_no_deleted_transaction() -> None:
     SEARCHES["log"].run(903186278, NO_RULES)

@@ -75,7 +75,7 @@ def _uniform_homogeneous(members: Sequence[MemberSubscription], counts: Counts) 
     kept: dict[str, list[PartitionKey]] = {}
     room: dict[str, int] = {}
     for index, member in enumerate(members):
-        has = sorted(partition for partition in member.previous if partition.topic_id in topics)
+        has = sorted(_assignable_part(member, counts))
         gets_extra = extra > 0 and (len(has) > quota or len(members) - index <= extra)
         extra -= gets_extra
         size = quota + gets_extra
@@ -124,7 +124,7 @@ class _UniformHeterogeneous:
         """Lets the member keep its previous partitions of the topics that it still subscribes to, and returns their number."""
         for topic in member.topics:
             self._subscribers.setdefault(topic, []).append(index)
-        previous = [partition for partition in member.previous if partition.topic_id in member.topics]
+        previous = _assignable_part(member, self._counts)
         self._owner.update(dict.fromkeys(previous, index))
         self._sizes[index] = len(previous)
         return len(previous)
@@ -211,6 +211,14 @@ def assign_range(subscriptions: Sequence[MemberSubscription], counts: Counts) ->
             start = end
         yield _us(counts[topic]) + US_PER_MEMBER * len(members) // 10
     return {member_id: frozenset(partitions) for member_id, partitions in assigned.items()}
+
+
+def _assignable_part(member: MemberSubscription, counts: Counts) -> list[PartitionKey]:
+    """Returns the previous partitions of a member that exist, and to whose topics it still subscribes.
+
+    A classic assignment names its topics. After its conversion, it can have a partition of a deleted topic under the id of a smaller one.
+    """
+    return [each for each in member.previous if each.topic_id in member.topics and 0 <= each.partition < counts[each.topic_id]]
 
 
 def _all_partitions(topics: frozenset[TopicId] | tuple[TopicId, ...], counts: Counts) -> Iterator[list[PartitionKey]]:

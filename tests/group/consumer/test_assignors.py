@@ -40,6 +40,12 @@ def assign_range(subscriptions: list[MemberSubscription], counts: Mapping[TopicI
     return run_to_completion(assignors.assign_range(subscriptions, counts))
 
 
+@pytest.mark.parametrize("topics_of_b", [(T1,), (T1, T2)], ids=["equal subscriptions", "different subscriptions"])
+def test_uniform_keeps_no_partition_that_does_not_exist(topics_of_b: tuple[TopicId, ...]) -> None:
+    assigned = assign_uniform(group({"A": (T1,), "B": topics_of_b}, {"A": parts(5), "B": parts(0)}), {T1: 2, T2: 0})
+    assert assigned == {"A": parts(1), "B": parts(0)}
+
+
 def test_uniform_is_sticky() -> None:
     """Members join one by one, and then the topic grows. The expected values come from Apache Kafka's assignor."""
     counts = {T1: 4}

@@ -84,7 +84,7 @@ class LogDamage:
     @property
     def needs_scan(self) -> bool:
         """Whether the next process must scan the whole log. No file lists the holes, so a hole ends as soon as its files are back."""
-        return bool(self.holes) or self.needs_examination or self.is_unconfirmed
+        return bool(self.holes) or self.may_hide_records or self.needs_examination or self.is_unconfirmed
 
     def is_accepted(self, hole: Hole) -> bool:
         """Returns whether an operator has accepted the loss of a hole's records."""

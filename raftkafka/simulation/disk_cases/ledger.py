@@ -66,7 +66,8 @@ class Ledger:
         self._witnesses = witnesses
         self._witnessed: set[BatchId] = set()
         """The acknowledged batches that a witness had before the damage. Only the operator may give them up, even if no disk has them."""
-        self._given_up: set[BatchId] = set()
+        self.given_up: set[BatchId] = set()
+        """The acknowledged batches whose loss the operator has accepted, including those that no disk had then."""
         self._latest: dict[bytes | None, int] = {}
         """The checksum of the last batch that was sent with each key."""
         self._written: dict[int, _Written] = {}
@@ -107,14 +108,14 @@ class Ledger:
     def damaged(self, *, before: Logs, after: Logs) -> None:
         """Takes note of a change that no broker has made. It can also bring batches back."""
         self.expected -= readable_ids(before) - readable_ids(after)
-        self.expected |= readable_ids(after) & self._acknowledged - self._given_up
+        self.expected |= readable_ids(after) & self._acknowledged - self.given_up
         self.kept -= _ids_on_disk(before) - _ids_on_disk(after)
         self.kept |= _ids_on_disk(after) & self._acknowledged
-        self._witnessed.update(*(before[node_id].ids & self._acknowledged - self._given_up for node_id in self._witnesses))
+        self._witnessed.update(*(before[node_id].ids & self._acknowledged - self.given_up for node_id in self._witnesses))
         self._acknowledged_before_damage = set(self._acknowledged)
         self._find_markers(before)
         for transaction in self.transactions:
-            is_given_up = transaction.has_lost_outcome and bool(self._given_up)
+            is_given_up = transaction.has_lost_outcome and bool(self.given_up)
             if not is_given_up and (_is_proved(transaction, before.values()) or _is_proved(transaction, after.values())):
                 transaction.has_lost_outcome = not _is_proved(transaction, after.values())
 
@@ -128,9 +129,9 @@ class Ledger:
 
     def accept_loss(self, leader: StoredLog, *, after_damage: StoredLog, end_offset: float = math.inf) -> None:
         """Expects no batch before `end_offset` that the leader neither has nor had after the damage, and no outcome without its proof."""
-        self._given_up = self._acknowledged - leader.ids - after_damage.ids
-        self._witnessed -= self._given_up
-        self.expected -= {each for each in self._given_up if each[0] < end_offset}
+        self.given_up = self._acknowledged - leader.ids - after_damage.ids
+        self._witnessed -= self.given_up
+        self.expected -= {each for each in self.given_up if each[0] < end_offset}
         for transaction in self.transactions:
             if transaction.marker is not None and not _is_proved(transaction, (leader, after_damage)):
                 transaction.has_lost_outcome = True
@@ -149,7 +150,7 @@ class Ledger:
         """
         end_offset = max((batch.end_offset for batch in leader.batches), default=0)
         lost = {each for each in self._acknowledged - self.expected - self._witnessed if each[0] >= end_offset}
-        self._given_up |= lost
+        self.given_up |= lost
         return bool(lost)
 
     def release(self, is_lost: Callable[[BatchId], bool]) -> None:

@@ -184,7 +184,7 @@ class CaseCluster:
         """Stops checking the batches that no broker can tell from ordinary ones."""
         if self._is_reassigned():  # A removed replica does not know that the operator has given up records which only it has.
             remaining = {node_id: self.replicas.after_damage[TOPIC][node_id] for node_id in self.admin.replicas}
-            self.ledger.kept -= self.given_up[TOPIC] - readable_ids(remaining)
+            self.ledger.kept -= (self.given_up[TOPIC] | self.ledger.given_up) - readable_ids(remaining)
         if (offset := self.replicas.buried_tail_offset) is not None:
             self.ledger.release(lambda batch_id: batch_id[0] >= offset)
         if self.may_expire_again:

@@ -116,6 +116,7 @@ def test_seed_that_once_failed(seed: int) -> None:
         pytest.param(9200232, id="a corrupt index entry after a deleted hole"),
         pytest.param(9200477, id="a corrupt header that keeps a transaction open"),
         pytest.param(373817597, id="a transactional producer whose last batches are in a deleted hole"),
+        pytest.param(526631467, id="a transactional producer whose batches were deleted before a replica started anew"),
         pytest.param(373817614, id="damage to deleted batches that an operator has restored"),
     ],
 )

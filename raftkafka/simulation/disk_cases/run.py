@@ -165,8 +165,8 @@ class CaseRun:
                 self.cluster.perform(step)
             except ProducerFailed as failure:
                 self.cluster.say(f"    {failure}")
-                has_deleted_hole = self.cluster.deleted_below > 0 and bool(self.cluster.silently_damaged)  # No repair replaces such a hole.
-                may_have_lost_state = has_deleted_hole or any(map(self.cluster.may_have_lost, TOPICS))
+                # A replica that is repaired, or that starts its log anew, does not get the deleted batches of a producer back.
+                may_have_lost_state = self.cluster.deleted_below > 0 or any(map(self.cluster.may_have_lost, TOPICS))
                 if self.cluster.running_with_damage:
                     self._restart_damaged_processes()
                 elif step.producer is not None and step.producer not in failed and may_have_lost_state:

@@ -176,5 +176,10 @@ def test_converted_group_assigns_no_partition_of_a_deleted_topic() -> None:
     SEARCHES["groups"].run(526631872, NO_RULES)
 
 
+def test_scan_drops_a_removed_segment_that_a_power_failure_has_brought_back() -> None:
+    """In this seed the segment begins exactly where the new batches end, and only its older leader epoch gives it away."""
+    SEARCHES["log"].run(931371192, NO_RULES)
+
+
 def test_recovery_from_the_oldest_snapshot_reopens_no_deleted_transaction() -> None:
     SEARCHES["log"].run(903186278, NO_RULES)

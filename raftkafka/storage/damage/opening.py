@@ -2,7 +2,7 @@
 
 Invariants
 - Only the bytes after the last intact batch leave the log, so that appends can follow it. They are kept in a stray log.
-- After a power failure, the log also ends at its first hole above the recovery point, like any log that was not durable there.
+- After a power failure, the log also ends at its first hole or older leader epoch above the recovery point, where it was not durable.
 - A log whose oldest segments are missing starts later, and has no hole there.
 """
 
@@ -20,6 +20,7 @@ from raftkafka.storage.damage.scan import SegmentScanner, first_header
 from raftkafka.storage.leader_epochs import LeaderEpochCache
 from raftkafka.storage.record_batch import NO_EPOCH
 from raftkafka.storage.recovery.consistency import Expectation
+from raftkafka.storage.recovery.producer_replay import BATCHES_PER_STEP, WALK_US
 from raftkafka.storage.removal import Reason, StrayLog, remove_segment, truncate_file
 from raftkafka.storage.segment import LogSegment
 
@@ -74,7 +75,7 @@ class DamagedSegments:
                 remove_segment(self._disk, segment, self._stray)
         yield from self._loading_sealed()
         if self._expected.may_be_torn:
-            self._truncate_torn_end()
+            yield from self._truncating_torn_end()
 
     def _loading_last(self) -> Generator[int, None, None]:
         """Loads the last segment that has an intact batch, and removes the bytes after that batch."""
@@ -118,18 +119,33 @@ class DamagedSegments:
             yield SEGMENT_US
         self.segments[:-1] = loaded
 
-    def _truncate_torn_end(self) -> None:
-        """Ends the log at its first hole above the recovery point. The later batches may be ones that a truncation had removed."""
+    def _truncating_torn_end(self) -> Generator[int, None, None]:
+        """Ends the log at its first hole or older leader epoch above the recovery point. A truncation may have removed what follows."""
+        epoch = NO_EPOCH
         for index, segment in enumerate(self.segments):
-            hole = next((hole for hole in segment.holes if hole.start_offset >= self._recovery_point), None)
-            if hole is None:
+            if segment.next_offset < self._recovery_point:
                 continue
-            while len(self.segments) > index + 1:
-                dropped = self.segments.pop()
-                self._observe(observed("log-segment-dropped", directory=self._directory, base_offset=dropped.base_offset))
-                remove_segment(self._disk, dropped, self._stray)
-            self._remove_from(segment, hole, reason="a power failure may have torn the data")
-            return
+            for count, item in enumerate(segment.walk_with_holes(), 1):
+                if isinstance(item, Hole):
+                    torn: Hole | None = item
+                else:
+                    position, header = item
+                    is_older = header.partition_leader_epoch < epoch
+                    torn = Hole(start_offset=header.base_offset, end_offset=header.next_offset, position=position) if is_older else None
+                    epoch = header.partition_leader_epoch
+                if torn is not None and torn.start_offset >= self._recovery_point:
+                    self._end_at(index, torn)
+                    return
+                if count % BATCHES_PER_STEP == 0:
+                    yield BATCHES_PER_STEP * WALK_US
+
+    def _end_at(self, index: int, torn: Hole) -> None:
+        """Removes everything from the torn data in the segment with this index on."""
+        while len(self.segments) > index + 1:
+            dropped = self.segments.pop()
+            self._observe(observed("log-segment-dropped", directory=self._directory, base_offset=dropped.base_offset))
+            remove_segment(self._disk, dropped, self._stray)
+        self._remove_from(self.segments[index], torn, reason="a power failure may have torn the data")
 
     def _remove_from(self, segment: LogSegment, hole: Hole, *, reason: str) -> None:
         """Truncates a segment at the start of a hole."""

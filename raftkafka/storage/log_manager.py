@@ -322,7 +322,7 @@ class LogManager:
         """Opens the directory of a replica that is not new, if that directory has lost its topic id. It takes several steps."""
         place = TopicPartition(topic, key.partition)
         directory, name = self._without_topic_id.pop(place, (None, ""))
-        if directory is None or directory.offline_reason is not None or not self.verification.may_have_had_in(directory, key):
+        if directory is None or directory.offline_reason is not None or not self.verification.has_had(key):
             return
         expected = self.verification.expectation(directory, key, place)
         if expected is None or (expected.may_be_torn and not expected.bounds.end_offset):

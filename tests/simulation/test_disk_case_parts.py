@@ -5,7 +5,7 @@ from __future__ import annotations
 import attrs
 import pytest
 
-from raftkafka.base.ids import id_to_text
+from raftkafka.base.ids import PartitionKey, id_to_text
 from raftkafka.simulation.disk import DiskFull, SimDisk
 from raftkafka.simulation.disk_cases.cases import (
     Action,
@@ -28,6 +28,7 @@ from raftkafka.simulation.disk_cases.operations import Disks
 from raftkafka.simulation.disk_cases.simulated_files import SimulatedFiles, SmallDisk
 from raftkafka.simulation.disk_cases.stored_logs import Abort, Batch, StoredLog, read_log, readable_batches
 from raftkafka.simulation.world import Violation
+from raftkafka.storage.bounds_file import LogBounds, LogState, RecordedLog, encode_bounds
 from raftkafka.storage.record_batch import Record, build_batch
 
 TOPIC_ID = bytes(range(16))
@@ -105,13 +106,19 @@ def test_operation_leaves_these_batches_readable_and_can_be_undone(operation: Op
     assert (nodes[1].below("data"), nodes[1].read(SEGMENT)) == (before, segment_bytes(3))
 
 
-def test_directory_is_a_replica_only_if_its_topic_id_or_a_checkpoint_says_so() -> None:
+def test_directory_is_a_replica_only_if_its_topic_id_or_log_bounds_says_so() -> None:
     files = replica()
     assert not read_log(files, "t", bytes(16)).batches
     files.remove("data/t-0/partition.metadata")
     assert offsets(files) == []
     files.write("data/replication-offset-checkpoint", b"0\n1\nt 0 3\n")
+    assert offsets(files) == []
+    row = RecordedLog(LogState.COMPLETE, LogBounds(end_offset=3))
+    bounds = encode_bounds(SimDisk(), {PartitionKey(TOPIC_ID, 0): row}, lists_all_logs=True, is_final=True)
+    files.write("data/log-bounds", bounds)
     assert offsets(files) == [0, 1, 2]
+    files.write("data/log-bounds", bounds + b"corrupt")
+    assert offsets(files) == []
 
 
 def test_stray_log_is_on_the_disk_but_not_in_the_replica() -> None:

@@ -717,28 +717,33 @@ def test_compaction_waits_until_changed_files_match_the_leaders_log() -> None:
     assert world.log.size_bytes < size_bytes
 
 
-def test_directory_of_an_earlier_topic_is_not_adopted() -> None:
+@pytest.mark.parametrize("has_bounds", [True, False])
+def test_directory_of_an_earlier_topic_is_not_adopted(has_bounds: bool) -> None:
+    """The offset checkpoints have only the name of a topic, so they prove nothing."""
     world = filled()
     stop(world, "stopped")
     world.disk.remove_externally(f"{DIRECTORY}/partition.metadata")
+    if not has_bounds:
+        world.disk.remove_externally(f"data/{BOUNDS_FILE}")
     manager = world._new_manager()
     run_to_completion(manager.adopting(KEY._replace(topic_id=bytes(16)), "events"))
     assert len(manager) == 0
 
 
-@pytest.mark.parametrize("has_corrupt_checkpoint", [False, True])
-def test_log_without_a_topic_id_is_adopted_unless_a_power_failure_explains_that(has_corrupt_checkpoint: bool) -> None:
+@pytest.mark.parametrize("start_count", [1, 2])
+def test_log_without_a_topic_id_is_adopted_with_its_log_start_offset(start_count: int) -> None:
+    """A process that gets no metadata cannot adopt the log, and writes its checkpoints without it."""
     world = filled()
+    world.log.advance_log_start(2)
     stop(world, "stopped")
-    for name in world.disk.list_dir("data"):
-        if name != "events-0":
-            world.disk.remove_externally(f"data/{name}")
     world.disk.remove_externally(f"{DIRECTORY}/partition.metadata")
-    if has_corrupt_checkpoint:
-        world.disk.replace_file("data/recovery-point-offset-checkpoint", b"0\n1\nevents 0 3\xe7")
+    for _ in range(start_count - 1):
+        world.manager = world._new_manager()
+        world.shut_down_cleanly()
+        world.disk.kill()
     manager = world._new_manager()
     run_to_completion(manager.adopting(KEY, "events"))
-    assert [log.log_end_offset for log in manager] == ([len(VALUES)] if has_corrupt_checkpoint else [])
+    assert [(log.log_start_offset, log.log_end_offset) for log in manager] == [(2, len(VALUES))]
 
 
 @pytest.mark.parametrize("change", ["truncated", "segment removed"])

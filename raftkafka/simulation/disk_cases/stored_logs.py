@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import attrs
+import xxhash
 from crc32c import crc32c
 
 from raftkafka.simulation.disk_cases.cases import LOG_DIR, SECOND_LOG_DIR
@@ -30,6 +31,9 @@ _CONTROL_FLAG = 0x20
 _CONTROL_TYPE_POSITION = HEADER.size + 8
 """The position of the lower byte of a marker's type. Five fields of one byte and the key's version precede the type."""
 _ABORTED_TRANSACTION = struct.Struct(">hqqqq")
+_BOUNDS_HEADER = struct.Struct("=Q16xQ56x")
+"""The format and the checksum in the first row of `log-bounds`."""
+_BOUNDS_FORMAT = int.from_bytes(b"bounds\x00\x04")
 _PARTITION_METADATA = re.compile(rb"version: 0\ntopic_id: ([\w+/-]{22})\n?")
 
 BatchId = tuple[int, int]
@@ -142,7 +146,7 @@ def read_log(files: Files, topic: str, topic_id: bytes) -> StoredLog:
     on_disk = frozenset(batch.id for batches in segments.values() for batch in batches)
     contents = {path.removeprefix(f"{directory}/"): files.read(path) for path in files.below(directory)}
     named = _PARTITION_METADATA.fullmatch(contents.get("partition.metadata", b""))
-    if not (base64.urlsafe_b64decode(named[1] + b"==") == topic_id if named else _is_recorded(files, topic, topic_id)):
+    if not (base64.urlsafe_b64decode(named[1] + b"==") == topic_id if named else _is_recorded(files, topic_id)):
         return StoredLog(on_disk=on_disk)
     own = {int(Path(path).stem): batches for path, batches in segments.items() if path.startswith(f"{directory}/")}
     batches = [batch for start, end in pairwise([*own, math.inf]) for batch in own[int(start)] if batch.end_offset <= end]
@@ -183,10 +187,14 @@ def _checkpointed_offset(files: Files, name: str, topic: str) -> int:
     return int(found[1]) if found else 0
 
 
-def _is_recorded(files: Files, topic: str, topic_id: bytes) -> bool:
-    """Returns whether `log-bounds` or an offset checkpoint shows that the node has had a replica of this topic."""
-    paths = [path for path in files.below(LOG_DIR) if path == f"{LOG_DIR}/log-bounds" or path.endswith("-offset-checkpoint")]
-    return any(topic_id in data or b"\n%b 0 " % topic.encode() in data for data in map(files.read, paths))
+def _is_recorded(files: Files, topic_id: bytes) -> bool:
+    """Returns whether `log-bounds` shows that the node has had a replica of this topic."""
+    data = b"".join(map(files.read, files.below(f"{LOG_DIR}/log-bounds")))
+    if len(data) < _BOUNDS_HEADER.size:
+        return False
+    format_name, checksum = _BOUNDS_HEADER.unpack_from(data)
+    rows = data[_BOUNDS_HEADER.size :]
+    return format_name == _BOUNDS_FORMAT and checksum in (0, xxhash.xxh3_64_intdigest(rows)) and topic_id in rows
 
 
 def _aborted_transactions(index: bytes) -> Iterator[Abort]:

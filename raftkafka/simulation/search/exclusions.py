@@ -90,7 +90,7 @@ LIMITS: Mapping[str, str] = {
         "This is a weakness of the broker, which does not fsync `quorum-checkpoint`. Those voters may not notice the loss, and then start "
         "without the topics. The partitions become stray logs."
     ),
-    "The search `disks` expects the records of a directory that has lost its topic id, and is in no checkpoint": (
+    "The search `disks` expects the records of a directory that has lost its topic id, and is not in `log-bounds`": (
         "The directory may belong to an earlier topic with the same name, so it becomes a stray log, in Apache Kafka too."
     ),
     "The search `disks` expects producer epochs to protect a transaction whose coordinator has lost records": (

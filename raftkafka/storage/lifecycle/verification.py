@@ -192,10 +192,9 @@ class LogVerification:
         is_directory_gone = assigned != NO_DIRECTORY_ID and assigned not in self._placement.online_ids()
         return self._is_enabled and (key in self.incomplete or not self._lists_all_logs or is_directory_gone)
 
-    def may_have_had_in(self, directory: LogDirectory, key: PartitionKey) -> bool:
-        """Like `may_have_had`, for one directory. If its file lists all logs, the files of the other directories do not matter."""
-        previous = self._current(directory)
-        return key in self.incomplete if previous is not None and previous.lists_all_logs else self.may_have_had(key)
+    def has_had(self, key: PartitionKey) -> bool:
+        """Returns whether the previous process had the log of a partition. The offset checkpoints cannot show that, without topic ids."""
+        return bool(self._previous_rows(key))
 
     def recreating(self, key: PartitionKey, topic: str) -> None:
         """Records that a replica which may have had records starts with an empty log."""
@@ -307,8 +306,11 @@ class LogVerification:
         return None
 
     def _rows_of(self, directory: LogDirectory) -> dict[PartitionKey, RecordedLog]:
-        missing = [key for key in self.incomplete if key not in self._logs]
-        rows = {key: RecordedLog(LogState.INCOMPLETE, self.bounds_of_missing(key)) for key in missing}
+        rows = {}
+        for key in (key for key in self.incomplete if key not in self._logs):
+            # The files may be there without their topic id. Only the full row then still has their log start offset.
+            bounds = None if self.is_live_copy else self._recorded_bounds(directory, key)
+            rows[key] = RecordedLog(LogState.INCOMPLETE, bounds or LogBounds())
         for key in self._placement.keys_in(directory):
             rows[key] = RecordedLog(self._state_of(key), self._logs[key].bounds)
         return rows

@@ -438,7 +438,7 @@ def _lifecycle_settings(base: _Base, logs: LogManager) -> LifecycleSettings:
         directories=logs.placement.online_ids() or (base.meta.directory_id,),
         previous_broker_epoch=logs.previous_broker_epoch,
         is_copy=logs.is_copy,
-        was_shut_down=logs.was_shut_down,
+        knows_last_epoch=logs.knows_last_epoch,
         config=config,
     )
 

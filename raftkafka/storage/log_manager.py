@@ -89,9 +89,9 @@ class LogManager:
         Otherwise -1. It also becomes -1 if loading finds that data is missing (see `lost`).
         """
         self.is_copy = False
-        """Whether the files are a copy, such as a restored backup (`recovery/running_marker.py`). `identify` sets it."""
-        self.was_shut_down = False
-        """Whether the last process that registered shut down gracefully. `identify` sets it."""
+        """Whether the files are a copy or outdated, such as a restored backup (`recovery/running_marker.py`). `identify` sets it."""
+        self.knows_last_epoch = False
+        """Whether no process with these files can have got a later broker epoch than the recorded one. `identify` sets it."""
         self.lost = False
         """Whether this process knows that written data may have been lost."""
         self.failure: str | None = None
@@ -204,9 +204,11 @@ class LogManager:
         if self.placement.online_ids():
             self._in_each(_require_identity)
         self._running.identify()
-        self.is_copy = self.verification.is_copy = self._running.is_copy
+        self._running.begin_registration()
+        self.verification.is_copy = self._running.is_copy
+        self.is_copy = self._running.is_copy or self._running.has_outdated_directory()
         self.verification.is_live_copy = self._running.is_copy_of_running_node
-        self.was_shut_down = self._running.was_shut_down()
+        self.knows_last_epoch = self._running.knows_last_epoch()
         self.verification.was_killed = self._running.is_from_this_boot()
         self.verification.expects_files = self._running.has_written_bounds()
         epochs = list(dict.fromkeys(directory.clean_broker_epoch for directory in self.placement.directories))

@@ -25,7 +25,7 @@ class LifecycleHarness:
     lifecycle: BrokerLifecycle = attrs.field(init=False)
     previous_broker_epoch: int = -1
     is_copy: bool = False
-    was_shut_down: bool = False
+    knows_last_epoch: bool = False
     ready: bool = True
     lost: bool = False
     controller_timeout_ms: int = 0
@@ -40,7 +40,7 @@ class LifecycleHarness:
             directories=(DirectoryId(b"a" * 16),),
             previous_broker_epoch=self.previous_broker_epoch,
             is_copy=self.is_copy,
-            was_shut_down=self.was_shut_down,
+            knows_last_epoch=self.knows_last_epoch,
             config=BrokerSettings(broker_heartbeat_interval_ms=500),
         )
         self.channel = ControllerChannel(send=self._send)
@@ -197,9 +197,9 @@ def test_registration_says_whether_an_unconfirmed_broker_epoch_means_that_the_fi
         return next(request.may_be_copy for _, request in broker.sent if isinstance(request, RegisterBroker))
 
     assert may_be_copy(LifecycleHarness(is_copy=True))
-    assert may_be_copy(LifecycleHarness(previous_broker_epoch=3, was_shut_down=True))
+    assert may_be_copy(LifecycleHarness(previous_broker_epoch=3, knows_last_epoch=True))
     assert not may_be_copy(LifecycleHarness(previous_broker_epoch=3))
-    assert not may_be_copy(LifecycleHarness(was_shut_down=True))
+    assert not may_be_copy(LifecycleHarness(knows_last_epoch=True))
 
 
 def test_shorter_timeout_of_the_controller_limits_the_first_lease_and_the_heartbeat_interval() -> None:

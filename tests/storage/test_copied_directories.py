@@ -174,9 +174,15 @@ def test_graceful_shutdown_counts_until_another_process_has_registered(node: Nod
     node.stop()
     for _ in range(2):
         manager = node.start()
-        assert (manager.was_shut_down, manager.previous_broker_epoch) == (True, 17)
+        assert (manager.knows_last_epoch, manager.previous_broker_epoch) == (True, 17)
+
+
+def test_kill_leaves_the_last_broker_epoch_unless_it_interrupts_a_registration(node: Node) -> None:
+    """The controller can then tell from that epoch that the operator has put a former disk back."""
     node.run(23)
-    assert not node.start().was_shut_down
+    manager = node.start()
+    assert (manager.knows_last_epoch, manager.previous_broker_epoch) == (True, 23)
+    assert not node.start().knows_last_epoch
 
 
 def test_copy_is_recognized_after_a_reboot(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:

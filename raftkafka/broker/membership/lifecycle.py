@@ -82,8 +82,8 @@ class LifecycleSettings:
     previous_broker_epoch: int
     config: BrokerSettings
     is_copy: bool = False
-    was_shut_down: bool = False
-    """Whether `previous_broker_epoch` is that of a graceful shutdown. If the broker has had a later one, its files are an old copy."""
+    knows_last_epoch: bool = False
+    """Whether `previous_broker_epoch` is the last one that these files have seen. If the broker has had a later one, they are outdated."""
     shutdown_timeout_ms: int = 10_000
 
 
@@ -292,7 +292,7 @@ class BrokerLifecycle:
             rack=settings.rack,
             directories=settings.directories,
             previous_broker_epoch=settings.previous_broker_epoch if nothing_lost else -1,
-            may_be_copy=settings.is_copy or (settings.was_shut_down and nothing_lost),
+            may_be_copy=settings.is_copy or (settings.knows_last_epoch and nothing_lost),
         )
         deadline_ms = min(now_ms + self._timeout.timeout_ms(now_ms), self._registration_deadline_ms)
         self._channel.request(request, lambda reply: self._registered(reply, nothing_lost), deadline_ms=deadline_ms, is_timed=True)

@@ -539,6 +539,7 @@ class ReplicaManager:
         if not silent or self._settings.like_kafka:
             return
         for leader in leaders:
+            leader.stop_waiting_for(silent)
             proposal = leader.propose_without(silent)
             if proposal is not None:
                 self._submit(leader, proposal)

@@ -27,6 +27,16 @@ def test_silent_follower_is_removed_and_unblocks_producers() -> None:
     assert world.isr() == (1, 2)
 
 
+def test_silent_follower_that_was_about_to_join_the_isr_does_not_block_producers() -> None:
+    world = three((1, 3))
+    world.produce(1, "a")
+    world.advance(2_000)
+    world[1].partition().leader.followers[3].last_caught_up_ms = world.now_ms  # Its last fetch had reached the end of the one before.
+    response = world.produce(1, "b")
+    world.advance(2_000)
+    assert response.produced.error_code == 0
+
+
 def test_isolated_leader_proposes_nothing() -> None:
     world = three((1, 2), (1, 3))
     response = world.produce(1, "a")

@@ -143,7 +143,8 @@ class RunningMarker:
         If the controller has assigned a later one, the node has run with other files. A graceful shutdown counts until the next
         registration, although a later start may have removed its clean shutdown markers.
         """
-        return not self._was_registering or all(directory.clean or self._markers.get(directory, _Marker()).is_stopped for directory in self._directories())
+        was_shut_down = all(directory.clean or self._markers.get(directory, _Marker()).is_stopped for directory in self._directories())
+        return was_shut_down or not self._was_registering
 
     def is_from_this_boot(self) -> bool:
         """Returns whether any directory has a marker that was written during the current boot."""

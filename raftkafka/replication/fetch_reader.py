@@ -219,7 +219,8 @@ def _check(partition: Partition, context: FetchContext, requested: FetchPartitio
         partition.check_leader_epoch(requested.current_leader_epoch)
     leader = partition.leader
     if leader is None:
-        if context.allow_follower and partition.leader_id >= 0:
+        # The stored high watermark may cover the uncommitted records of a restored directory.
+        if context.allow_follower and partition.leader_id >= 0 and not partition.log.damage.is_unconfirmed:
             return None
         raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"this broker is not the leader of {partition}")
     if context.is_follower and context.replica_id not in leader.followers and requested.log_start_offset != NO_REPLICA:

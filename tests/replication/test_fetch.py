@@ -181,6 +181,16 @@ def test_follower_serves_consumers_up_to_its_own_high_watermark() -> None:
     assert world.consume(2, 3).result.error_code == ErrorCode.OFFSET_NOT_AVAILABLE
 
 
+def test_follower_serves_no_consumer_until_its_changed_files_have_matched_the_leader() -> None:
+    """They may be a backup, whose uncommitted records the stored high watermark covers."""
+    world = committed("a", "b")
+    world[2].partition().log.damage.is_unconfirmed = True
+    assert world.consume(2, 0).result.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    world.produce(1, "c")
+    world.run()
+    assert world.consume(2, 0).result.records_size > 0
+
+
 def test_long_poll_on_a_follower_completes_when_its_high_watermark_advances() -> None:
     world = committed("a", settings=attrs.evolve(SETTINGS, replica_selector_class=RACK_AWARE_SELECTOR))
     response = world.consume(2, 1)

@@ -430,9 +430,8 @@ class Leader:
     def stop_waiting_for(self, silent: Collection[NodeId]) -> None:
         """Makes the `silent` followers outside the ISR catch up again, before the high watermark waits for them."""
         for node_id, progress in self.followers.items():
-            if node_id in silent and node_id not in self.maximal_isr and progress.last_caught_up_ms:
+            if node_id in silent and node_id not in self.maximal_isr:
                 progress.last_caught_up_ms = 0
-                self._replicas.mark_dirty(self.partition)
 
     def propose_without(self, silent: Collection[NodeId]) -> IsrProposal | None:
         """Returns a new pending proposal that removes the `silent` followers that lack records, or None.

@@ -540,6 +540,8 @@ class ReplicaManager:
             return
         for leader in leaders:
             leader.stop_waiting_for(silent)
+            if leader.advance_high_watermark(now_ms):
+                self._replicas.mark_dirty(leader.partition)
             proposal = leader.propose_without(silent)
             if proposal is not None:
                 self._submit(leader, proposal)

@@ -424,6 +424,7 @@ def _lifecycle(base: _Base, raft: RaftDriver, channel: ControllerChannel, sessio
         log_reports=storage.log_reporter.reports,
         followed_epoch=lambda: followed_epoch(raft.state),
         traffic=storage.replica_counts,
+        before_registration=storage.logs.begin_registration,
     )
 
 

@@ -204,7 +204,6 @@ class LogManager:
         if self.placement.online_ids():
             self._in_each(_require_identity)
         self._running.identify()
-        self._running.begin_registration()
         self.verification.is_copy = self._running.is_copy
         self.is_copy = self._running.is_copy or self._running.has_outdated_directory()
         self.verification.is_live_copy = self._running.is_copy_of_running_node
@@ -252,6 +251,10 @@ class LogManager:
             self._withdraw_markers()
         self.retention.begin()
         self._checkpoints.due_by(0)
+
+    def begin_registration(self) -> None:
+        """Records that this process is about to request a broker epoch."""
+        self._running.begin_registration()
 
     def registered(self, broker_epoch: int) -> None:
         """Records the broker epoch of this process, and writes the running marker."""

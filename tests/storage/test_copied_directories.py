@@ -175,6 +175,7 @@ def test_graceful_shutdown_counts_until_another_process_has_registered(node: Nod
     for _ in range(2):
         manager = node.start()
         assert (manager.knows_last_epoch, manager.previous_broker_epoch) == (True, 17)
+        manager.begin_registration()
 
 
 def test_kill_leaves_the_last_broker_epoch_unless_it_interrupts_a_registration(node: Node) -> None:
@@ -182,6 +183,7 @@ def test_kill_leaves_the_last_broker_epoch_unless_it_interrupts_a_registration(n
     node.run(23)
     manager = node.start()
     assert (manager.knows_last_epoch, manager.previous_broker_epoch) == (True, 23)
+    manager.begin_registration()
     assert not node.start().knows_last_epoch
 
 

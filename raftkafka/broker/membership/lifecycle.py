@@ -112,6 +112,7 @@ class BrokerLifecycle:
     _log_reports: Callable[[], tuple[LogReport, ...]] = tuple
     _followed_epoch: Callable[[], int] = lambda: -1
     _traffic: Traffic = attrs.field(factory=TrafficMeter)
+    _before_registration: Callable[[], None] = lambda: None
 
     state: BrokerState = BrokerState.STARTING
     broker_epoch: int = -1
@@ -280,6 +281,7 @@ class BrokerLifecycle:
         if self._registering:
             return
         self._registering = True
+        self._before_registration()
         self._sent_ms = now_ms
         settings = self._settings
         nothing_lost = settings.previous_broker_epoch >= 0 and not self._lost()

@@ -54,7 +54,7 @@ from raftkafka.storage.directories.meta_properties import META_PROPERTIES_FILE
 RUNNING_FILE = "running-broker"
 _NEW_FILE = f"{RUNNING_FILE}.new"
 REGISTERING_FILE = "registering-broker"
-"""An empty file that exists from the start of a process until the marker has its broker epoch. It needs no fsync."""
+"""An empty file that exists from a request to register until the marker has the new broker epoch. It needs no fsync."""
 VERSION = 1
 NOTHING_KNOWN = -1
 
@@ -97,15 +97,14 @@ class RunningMarker:
         """Reads the markers. Call it before any file is changed."""
         for directory in self._directories():
             with contextlib.suppress(DiskError, ValueError, KeyError, TypeError):
+                self._was_registering |= self._disk.exists(directory.file(REGISTERING_FILE))
                 self._markers[directory] = self._read(directory)
 
     def begin_registration(self) -> None:
         """Records that this process may get a broker epoch, and be killed before it has written the marker."""
         for directory in self._directories():
             with contextlib.suppress(DiskError):  # After such a kill, the controller then compares the logs without need.
-                path = directory.file(REGISTERING_FILE)
-                self._was_registering |= self._disk.exists(path)
-                append_to_file(self._disk, path, b"")
+                append_to_file(self._disk, directory.file(REGISTERING_FILE), b"")
 
     def identify(self) -> None:
         """Sets the attributes that tell a copy from the original. Call it when the clean shutdown markers have been read."""

@@ -156,6 +156,10 @@ def test_reassignment_may_remove_records_that_have_come_back_after_the_consent()
     run_seed(526631412)
 
 
+def test_partition_and_log_bounds_of_a_killed_process_are_restored() -> None:
+    run_seed(209448221)
+
+
 def test_seed_repeats_its_run() -> None:
     first: list[str] = []
     second: list[str] = []

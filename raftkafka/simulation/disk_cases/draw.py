@@ -174,7 +174,7 @@ def _ordinary(layout: Case, rng: random.Random) -> Case:
     if random.Random(f"{layout.seed}/bounds").random() < 0.15:  # The broker must find the other damage without its main evidence.
         damages.append(Damage(node_id=damages[0].node_id, operation=Operation.REMOVE, place=Place.LOG_BOUNDS))
     elif _is_restored_partition(damages[0]) and random.Random(f"{layout.seed}/older-bounds").random() < 0.5:  # Or with false evidence.
-        damages.append(attrs.evolve(damages[0], place=Place.LOG_BOUNDS))
+        damages.append(attrs.evolve(damages[0], operation=Operation.RESTORE, place=Place.LOG_BOUNDS))
     steps = [*_history(layout, rng, damages), *_outage(layout, rng, damages)]
     if _hides_metadata_loss(layout, steps):
         steps = _without_power_failures(steps)

@@ -90,6 +90,9 @@ LIMITS: Mapping[str, str] = {
         "This is a weakness of the broker, which does not fsync `quorum-checkpoint`. Those voters may not notice the loss, and then start "
         "without the topics. The partitions become stray logs."
     ),
+    "The search `disks` overwrites a partition's directory and `log-bounds` in place": (
+        "If the backup is from the process that was killed, no file shows the rollback. The manual states that limit."
+    ),
     "The search `disks` expects the records of a directory that has lost its topic id, and is not in `log-bounds`": (
         "The directory may belong to an earlier topic with the same name, so it becomes a stray log, in Apache Kafka too."
     ),

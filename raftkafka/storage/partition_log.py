@@ -590,7 +590,7 @@ class PartitionLog:
             self.epochs.clear()
             self.producers.clear()
             producer_snapshots.delete_all(self._disk, self.directory)
-            self._disk.delete(f"{self.directory}/{COMPACTED_KEYS_FILE}")
+            self._forget_compacted_keys()
             if reuses_deleted_offsets and self.on_offset_lowered is not None:
                 self.on_offset_lowered(self, True)  # After a power failure, the former start offset would delete the new records.
         self._update_holes()
@@ -705,6 +705,9 @@ class PartitionLog:
             text = self._disk.read_file(path) if self._disk.exists(path) else b""
         is_valid = text.isdigit() and len(text) <= len(str(self.log_end_offset)) and int(text) <= self.log_end_offset
         return int(text) if is_valid else 0
+
+    def _forget_compacted_keys(self) -> None:
+        self._disk.delete(f"{self.directory}/{COMPACTED_KEYS_FILE}")
 
     def swap_in(self, old: Sequence[LogSegment]) -> LogSegment:
         """Replaces these adjacent segments with their cleaned segment. Its files must be complete and durable."""

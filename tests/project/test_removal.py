@@ -23,6 +23,7 @@ OTHER_FILES = {
     "storage/lifecycle/removal.py:set_aside": "a stray log, which is only renamed",
     "storage/lifecycle/removal.py:tick": "files that were renamed for deletion",
     "storage/lifecycle/verification.py:_stop_recording": "log-bounds",
+    "storage/partition_log.py:_forget_compacted_keys": "compacted-keys-offset",
     "storage/recovery/checkpoint.py:remove": "the recovery checkpoint",
     "storage/recovery/log_recovery.py:find_files": "files that were renamed for deletion, and unfinished copies",
     "storage/recovery/log_recovery.py:delete_orphans": "indexes without a segment",

@@ -196,11 +196,9 @@ def _restart_log(replicas: Replicas, partition: Partition, result: FetchPartitio
         disposal = _divergence(replicas, partition, max(log.log_start_offset, deleted_end_offset))
     # The high watermark jumps to the new start, which proves nothing about the records that producers wait for.
     replicas.reject_acks_from(partition, start_offset if replicas.unsafe_skips(Rule.FAIL_ACKS_ON_LOG_RESTART) else 0)
-    try:
+    with partition.moving_log_bounds():
         log.truncate_fully_and_start_at(start_offset, disposal)
         log.advance_log_start(deleted_end_offset)
-    finally:
-        partition.clamp_high_watermark()  # The offsets have moved even if the disk has failed.
     replicas.mark_dirty(partition)
     return FetchAction.MOVED
 
@@ -233,8 +231,8 @@ def _make_room(replicas: Replicas, partition: Partition, records: Buffer) -> Non
     if not headers or not is_contiguous or headers[-1].next_offset <= end_offset:
         return
     if end_offset == log.log_start_offset:
-        log.truncate_fully_and_start_at(headers[0].base_offset, Reason.RETENTION)
-        partition.clamp_high_watermark()
+        with partition.moving_log_bounds():
+            log.truncate_fully_and_start_at(headers[0].base_offset, Reason.RETENTION)
     elif not any(map(has_records, headers)):
         stray = log.new_stray_log("an operator has accepted that the leader lacks these records", replicas.outputs.append)
         _truncate(replicas, partition, headers[0].base_offset, reason="accepted-loss", disposal=stray)
@@ -291,8 +289,8 @@ def _truncate(replicas: Replicas, partition: Partition, offset: int, *, reason: 
             )
         )
     replicas.reject_acks_from(partition, offset)
-    log.truncate_to(offset, disposal or _divergence(replicas, partition, offset))
-    partition.clamp_high_watermark()
+    with partition.moving_log_bounds():
+        log.truncate_to(offset, disposal or _divergence(replicas, partition, offset))
     replicas.mark_dirty(partition)
 
 

@@ -26,8 +26,9 @@ The leader proposes to add a follower to the ISR only if all of these conditions
 
 from __future__ import annotations
 
+import contextlib
 from collections import deque
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from typing import Any
 
 import attrs
@@ -192,9 +193,13 @@ class Partition:
         if not self.can_ack_whole_log and self.log.on_flush_wanted is not None:
             self.log.on_flush_wanted(self.log)
 
-    def clamp_high_watermark(self) -> None:
-        """Moves the high watermark into the range of the log, after a truncation or a log restart."""
-        self.high_watermark = max(self.log.log_start_offset, min(self.high_watermark, self.log.log_end_offset))
+    @contextlib.contextmanager
+    def moving_log_bounds(self) -> Iterator[None]:
+        """Keeps the high watermark within the log during a truncation or a log restart, which moves the offsets even if the disk fails."""
+        try:
+            yield
+        finally:
+            self.high_watermark = max(self.log.log_start_offset, min(self.high_watermark, self.log.log_end_offset))
 
 
 class FollowerProgress:

@@ -195,3 +195,16 @@ def test_follower_that_has_compacted_with_diverging_records_fetches_its_whole_lo
     world.create_topic(1, 2, isr=(1,), epoch=9)
     world.advance(SETTLE_MS)
     assert world[2].values() == ["a", "b", "c"]
+
+
+def test_high_watermark_stays_within_the_log_if_the_disk_fails_during_a_truncation() -> None:
+    world = World(nodes=2)
+    world.seed(1, (3, "cd"))
+    world.seed(2, (1, "xy"))
+    world.create_topic(1, 2, isr=(1,), epoch=9)
+    follower = world[2].partition()
+    follower.high_watermark = 2
+    world[2].disk.failing = ("data/events-0",)
+    world.advance(SETTLE_MS)
+    assert follower.log.offline_reason is not None
+    assert follower.high_watermark == follower.log.log_end_offset == 0

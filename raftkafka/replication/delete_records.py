@@ -93,8 +93,7 @@ class DeleteRecordsService:
     def _move_start(self, leader: Leader, offset: int) -> int:
         """Advances the leader's log start offset. Returns the requested offset, with -1 resolved to the high watermark."""
         partition = leader.partition
-        if self._replicas.may_be_replaced(partition):
-            raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "this broker cannot reach a controller, so another broker may be the leader")
+        self._replicas.reject_if_replaceable(partition)
         config = partition.log.config
         if config.compact and not config.delete:
             raise ApiError(

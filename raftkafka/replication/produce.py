@@ -105,8 +105,8 @@ class ProduceService:
         """
         replicas = self._replicas
         lacks_replicas = acks == ACKS_ALL and leader.short_of_replicas and replicas.quorum_seems_down
-        if replicas.may_be_replaced(leader.partition) and not lacks_replicas:
-            raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "this broker cannot reach a controller, so another broker may be the leader")
+        if not lacks_replicas:
+            replicas.reject_if_replaceable(leader.partition)
 
     def append(
         self,

@@ -138,6 +138,11 @@ class Replicas:
         leader = partition.leader
         return self.has_lost_session and (leader is None or len(leader.maximal_isr) > 1)
 
+    def reject_if_replaceable(self, partition: Partition) -> None:
+        """Raises NOT_LEADER_OR_FOLLOWER if `may_be_replaced` is true, so that the client looks for the new leader."""
+        if self.may_be_replaced(partition):
+            raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "this broker cannot reach a controller, so another broker may be the leader")
+
     @property
     def quorum_seems_down(self) -> bool:
         """Whether so many voters seem to be down that the others could not have elected a controller. This is only a hint."""

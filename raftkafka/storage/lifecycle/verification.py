@@ -157,6 +157,8 @@ class LogVerification:
             log.damage.expect_end(expected.bounds)
             log.knows_files = False
             return
+        if _has_newer_epoch_at_end(log, expected):
+            directory.high_watermarks.pop(TopicPartition(log.topic, log.partition), None)  # It belongs to other records.
         if (reason := self._why_incomplete(directory, log, expected)) is not None:
             self.incomplete[log.key] = None
             self._observe(observed("log-incomplete", topic=log.topic, partition=log.partition, reason=reason))
@@ -245,9 +247,8 @@ class LogVerification:
 
     def _why_incomplete(self, directory: LogDirectory, log: PartitionLog, expected: Expectation) -> str | None:
         """Returns why the log may lack records at its end, or None."""
-        if expected.knows_end and _has_newer_epoch_at_end(log, expected.bounds):
+        if _has_newer_epoch_at_end(log, expected):
             log.damage.expect_end(expected.bounds)
-            directory.high_watermarks.pop(TopicPartition(log.topic, log.partition), None)  # It belongs to other records.
             return f"the log had ended in leader epoch {expected.bounds.last_epoch}, but has records of a newer one there"
         if expected.knows_start and log.log_end_offset < expected.bounds.end_offset:
             # After a reboot, the recorded epoch may be outdated.
@@ -334,8 +335,11 @@ class LogVerification:
             self._disk.rename(directory.file(BOUNDS_FILE), directory.file(UNFINISHED_BOUNDS_FILE))
 
 
-def _has_newer_epoch_at_end(log: PartitionLog, recorded: LogBounds) -> bool:
+def _has_newer_epoch_at_end(log: PartitionLog, expected: Expectation) -> bool:
     """Returns whether a log has the uncommitted record of a later leader in place of its recorded last record, as a backup may."""
+    if not expected.knows_end:
+        return False
+    recorded = expected.bounds
     knows_epoch = recorded.last_epoch > 0 or recorded.first_file_offset != UNKNOWN_OFFSET  # Earlier releases recorded neither.
     had_records = recorded.start_offset < recorded.end_offset
     return knows_epoch and had_records and log.epochs.epoch_at(recorded.end_offset - 1) > recorded.last_epoch

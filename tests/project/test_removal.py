@@ -16,7 +16,7 @@ OTHER_FILES = {
     "storage/cleaner/swap.py:_rename_to_final": "a complete copy, which gets its name",
     "storage/damage/state.py:_store": "accepted-loss and restored-segments",
     "storage/directories/moves.py:discard": "an unfinished copy",
-    "storage/directories/relocation.py:restarting_moves": "an unfinished copy whose source exists",
+    "storage/directories/relocation.py:restarting_moves": "an unfinished copy whose source is verified",
     "storage/directories/replacement.py:replace_log": "a complete copy, which gets its name",
     "storage/index.py:_truncate": "indexes",
     "storage/lifecycle/loading.py:finding_logs": "directories that were renamed for deletion, or have no records",

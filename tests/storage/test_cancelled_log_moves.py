@@ -6,6 +6,7 @@ import random
 from collections.abc import Iterator
 from itertools import count, islice
 
+import attrs
 import pytest
 
 from raftkafka.base.disk import Persist
@@ -181,4 +182,26 @@ def test_move_reports_a_corrupt_batch_that_this_process_has_written(position: in
     world.disk.flip_bit(segment.log_path, batch_position + position)
     for now_ms in range(50):
         world.manager.tick(now_ms, now_ms)
+    assert world.log.damage.is_in_doubt
+
+
+def test_restart_keeps_an_unfinished_copy_if_the_source_has_a_corrupt_batch(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A start verifies a sealed segment only from its last index entry on, and the copy may be the only place where the batch is intact."""
+    monkeypatch.setattr("tests.storage.test_log_moves.CONFIG", attrs.evolve(CONFIG, index_interval_bytes=1))
+    world, _, target = moving()
+    world.manager.tick(1, 1)
+    (copy,) = (name for name in world.disk.list_dir(target) if name.endswith("-future"))
+    first_segment = world.log.segments[0].log_path.rpartition("/")[2]
+    copied = world.disk.read_file(f"{target}/{copy}/{first_segment}")
+    assert copied and len(world.log.segments) > 1
+    run_to_completion(world.manager.closing(1))
+    while not world.manager.shut_down:
+        world.process_pending()
+    position, _ = world.log.segments[0].find(3)
+    world.disk.flip_bit(world.log.segments[0].log_path, position + 62)
+
+    world.start()
+
+    (stray,) = (name for name in world.disk.list_dir(target) if name.endswith("-stray"))
+    assert world.disk.read_file(f"{target}/{stray}/{first_segment}") == copied
     assert world.log.damage.is_in_doubt

@@ -24,7 +24,7 @@ from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import Rules
 from raftkafka.storage.checkpoints import PARTITION_METADATA_FILE
 from raftkafka.storage.directories.log_directory import LogDirectory
-from raftkafka.storage.directories.moves import LogMove, LogMoves
+from raftkafka.storage.directories.moves import CHUNK_BYTES, LogMove, LogMoves
 from raftkafka.storage.directories.names import existing_names, free_name
 from raftkafka.storage.directories.placement import LogPlacement
 from raftkafka.storage.directories.replacement import replace_log
@@ -32,6 +32,7 @@ from raftkafka.storage.lifecycle.flushes import Flush, LogFlushes
 from raftkafka.storage.lifecycle.loading import DELETE_US, FoundLog
 from raftkafka.storage.lifecycle.removal import LogRemoval
 from raftkafka.storage.partition_log import PartitionLog
+from raftkafka.storage.recovery.segment_scan import BYTES_PER_US
 from raftkafka.storage.removal import Reason
 
 MOVED = "it was moved to another log directory"
@@ -110,10 +111,12 @@ class LogRelocation:
     def restarting_moves(self, copies: Sequence[FoundLog]) -> Generator[int, None, None]:
         """At startup, deletes the copies of unfinished moves and restarts the moves. Raises `DiskError` if a copy cannot be deleted.
 
-        A copy whose source log is missing or has changed may hold the only remaining data, so it is set aside instead.
+        A copy whose source log is missing, has changed or has a corrupt batch may hold the only remaining data, so it is set aside instead.
         """
         for copy in copies:
             log = self._ports.log_of(PartitionKey(copy.topic_id, copy.place.partition))
+            if log is not None:
+                yield from _verifying(log)
             if log is None or log.offline_reason is not None or log.damage.needs_scan:
                 self._removal.set_aside(copy.directory, copy.name, str(copy.place), why="the source log of the move is missing or damaged")
             else:
@@ -226,3 +229,13 @@ class LogRelocation:
         self._ports.replaced(target, moved)
         flush = Flush(directory=target, done=lambda: self._replaced.append((old, not log.damage.may_hide_records)))
         self._flushes.begin(flush, syncs=[f"{moved.directory}/{PARTITION_METADATA_FILE}"])
+
+
+def _verifying(log: PartitionLog) -> Generator[int, None, None]:
+    """Reads a whole log in steps. If a read fails, the log then needs a scan or is offline."""
+    offset = log.log_start_offset
+    with contextlib.suppress(ApiError):
+        while offset < log.log_end_offset:
+            read = log.read(offset, max_bytes=CHUNK_BYTES, verify_all=True)
+            offset = max(read.next_offset, offset + 1)
+            yield read.size_bytes // BYTES_PER_US

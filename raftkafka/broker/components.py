@@ -424,7 +424,7 @@ def _lifecycle(base: _Base, raft: RaftDriver, channel: ControllerChannel, sessio
         log_reports=storage.log_reporter.reports,
         followed_epoch=lambda: followed_epoch(raft.state),
         traffic=storage.replica_counts,
-        before_registration=storage.logs.begin_registration,
+        before_registration=lambda: logs.incarnations.begin_registration(base.incarnation_id),
     )
 
 
@@ -439,7 +439,7 @@ def _lifecycle_settings(base: _Base, logs: LogManager) -> LifecycleSettings:
         directories=logs.placement.online_ids() or (base.meta.directory_id,),
         previous_broker_epoch=logs.previous_broker_epoch,
         is_copy=logs.is_copy,
-        knows_last_epoch=logs.knows_last_epoch,
+        earlier_incarnation_ids=logs.incarnations.earlier_ids,
         config=config,
     )
 

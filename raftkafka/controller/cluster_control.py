@@ -93,7 +93,9 @@ def decide_register(
     before = Decision()
     if old is not None and old.is_active and not unclean:
         image, before = decide_correlated_failure(image, request.node_id, sessions, settings, now_ms)
-    is_copy = unclean and request.may_be_copy
+    earlier_ids = request.earlier_incarnation_ids
+    has_run_with_other_files = old is not None and earlier_ids is not None and old.incarnation_id not in earlier_ids
+    is_copy = unclean and (request.may_be_copy or has_run_with_other_files)
     changes = changes_without(image, settings, request.node_id, unclean=unclean, is_copy=is_copy)
     skipped = [skip_producer_ids(image, rng)] if is_copy else []  # The metadata log may be a copy too.
     return Decision(

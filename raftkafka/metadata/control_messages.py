@@ -36,6 +36,8 @@ class RegisterBroker:
     previous_broker_epoch: int = -1
     may_be_copy: bool = False
     """Whether the broker's files count as an outdated copy, unless `previous_broker_epoch` is the last epoch that the broker got."""
+    earlier_incarnation_ids: tuple[bytes, ...] | None = None
+    """The processes that may have registered last with the broker's files. A broker of an older release omits them."""
 
 
 @attrs.frozen(kw_only=True)

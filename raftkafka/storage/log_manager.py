@@ -63,6 +63,7 @@ from raftkafka.storage.lifecycle.retention import LogRetention
 from raftkafka.storage.lifecycle.verification import LogVerification
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.recovery.consistency import Expectation
+from raftkafka.storage.recovery.incarnations import Incarnations
 from raftkafka.storage.recovery.log_recovery import opening_log
 from raftkafka.storage.recovery.running_marker import RunningMarker
 from raftkafka.storage.removal import Reason
@@ -89,9 +90,7 @@ class LogManager:
         Otherwise -1. It also becomes -1 if loading finds that data is missing (see `lost`).
         """
         self.is_copy = False
-        """Whether the files are a copy or outdated, such as a restored backup (`recovery/running_marker.py`). `identify` sets it."""
-        self.knows_last_epoch = False
-        """Whether no process with these files can have got a later broker epoch than the recorded one. `identify` sets it."""
+        """Whether the files are a copy, such as a restored backup (`recovery/running_marker.py`). `identify` sets it."""
         self.lost = False
         """Whether this process knows that written data may have been lost."""
         self.failure: str | None = None
@@ -133,6 +132,7 @@ class LogManager:
             disabled_rules=self._settings.disabled_rules,
         )
         self._running = RunningMarker(disk, self.placement.online, self._settings.disabled_rules)
+        self.incarnations = Incarnations(disk, self.placement.online)
         # The verification would find the records that a clean shutdown without an fsync has lost, and so hide that rule's hazard.
         unsafe_trust_logs = not settings.disabled_rules.isdisjoint((Rule.VERIFY_LOGS, Rule.SYNC_BEFORE_MARKER))
         self.verification = LogVerification(
@@ -204,10 +204,9 @@ class LogManager:
         if self.placement.online_ids():
             self._in_each(_require_identity)
         self._running.identify()
-        self.verification.is_copy = self._running.is_copy
-        self.is_copy = self._running.is_copy or self._running.has_outdated_directory()
+        self.incarnations.load()
+        self.is_copy = self.verification.is_copy = self._running.is_copy
         self.verification.is_live_copy = self._running.is_copy_of_running_node
-        self.knows_last_epoch = self._running.knows_last_epoch()
         self.verification.was_killed = self._running.is_from_this_boot()
         self.verification.expects_files = self._running.has_written_bounds()
         epochs = list(dict.fromkeys(directory.clean_broker_epoch for directory in self.placement.directories))
@@ -252,14 +251,11 @@ class LogManager:
         self.retention.begin()
         self._checkpoints.due_by(0)
 
-    def begin_registration(self) -> None:
-        """Records that this process is about to request a broker epoch."""
-        self._running.begin_registration()
-
     def registered(self, broker_epoch: int) -> None:
         """Records the broker epoch of this process, and writes the running marker."""
         self.broker_epoch = broker_epoch
         self._running.write(broker_epoch)
+        self.incarnations.registered()
 
     def get(self, key: PartitionKey) -> PartitionLog | None:
         """Returns the log of a partition, or None."""

@@ -25,7 +25,6 @@ class LifecycleHarness:
     lifecycle: BrokerLifecycle = attrs.field(init=False)
     previous_broker_epoch: int = -1
     is_copy: bool = False
-    knows_last_epoch: bool = False
     ready: bool = True
     lost: bool = False
     controller_timeout_ms: int = 0
@@ -40,7 +39,7 @@ class LifecycleHarness:
             directories=(DirectoryId(b"a" * 16),),
             previous_broker_epoch=self.previous_broker_epoch,
             is_copy=self.is_copy,
-            knows_last_epoch=self.knows_last_epoch,
+            earlier_incarnation_ids=(b"e" * 16,),
             config=BrokerSettings(broker_heartbeat_interval_ms=500),
         )
         self.channel = ControllerChannel(send=self._send)
@@ -192,14 +191,10 @@ def test_broker_that_has_asked_to_shut_down_may_miss_a_confirmed_acl_change() ->
     assert not broker.lifecycle.is_awaited_by_controller
 
 
-def test_registration_says_whether_an_unconfirmed_broker_epoch_means_that_the_files_are_a_copy() -> None:
-    def may_be_copy(broker: LifecycleHarness) -> bool:
-        return next(request.may_be_copy for _, request in broker.sent if isinstance(request, RegisterBroker))
-
-    assert may_be_copy(LifecycleHarness(is_copy=True))
-    assert may_be_copy(LifecycleHarness(previous_broker_epoch=3, knows_last_epoch=True))
-    assert not may_be_copy(LifecycleHarness(previous_broker_epoch=3))
-    assert not may_be_copy(LifecycleHarness(knows_last_epoch=True))
+@pytest.mark.parametrize("is_copy", [False, True])
+def test_registration_has_the_evidence_that_the_files_may_be_outdated(is_copy: bool) -> None:
+    request = next(request for _, request in LifecycleHarness(is_copy=is_copy).sent if isinstance(request, RegisterBroker))
+    assert (request.may_be_copy, request.earlier_incarnation_ids) == (is_copy, (b"e" * 16,))
 
 
 def test_shorter_timeout_of_the_controller_limits_the_first_lease_and_the_heartbeat_interval() -> None:

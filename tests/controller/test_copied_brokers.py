@@ -33,6 +33,14 @@ def test_copy_of_the_last_leader_makes_the_controller_compare_logs(world: World,
     assert world.partition("t").leader == 2
 
 
+@pytest.mark.parametrize("lists_last_process", [False, True])
+def test_last_leader_leads_at_once_only_if_its_files_list_its_last_process(world: World, lists_last_process: bool) -> None:
+    last_id = world.image.brokers[NodeId(1)].incarnation_id
+    world.register(1, earlier_incarnations=(b"x" * 16, last_id) if lists_last_process else (b"x" * 16,))
+    world.heartbeat(1)
+    assert world.partition("t").leader == (1 if lists_last_process else NO_NODE)
+
+
 def test_copy_with_the_current_broker_epoch_leads_at_once(world: World) -> None:
     world.register(1, previous_epoch=world.image.brokers[NodeId(1)].broker_epoch, is_copy=True)
     world.heartbeat(1)

@@ -97,7 +97,14 @@ class World:
         return replies[0]
 
     def register(
-        self, node_id: int, *, previous_epoch: int = -1, rack: str | None = None, incarnation: bytes | None = None, is_copy: bool = False
+        self,
+        node_id: int,
+        *,
+        previous_epoch: int = -1,
+        rack: str | None = None,
+        incarnation: bytes | None = None,
+        is_copy: bool = False,
+        earlier_incarnations: tuple[bytes, ...] | None = None,
     ) -> RegisterBrokerReply:
         self.incarnations += 1
         reply: RegisterBrokerReply = self.call(
@@ -109,6 +116,7 @@ class World:
                 rack=rack,
                 previous_broker_epoch=previous_epoch,
                 may_be_copy=is_copy,
+                earlier_incarnation_ids=earlier_incarnations,
             )
         )
         return reply

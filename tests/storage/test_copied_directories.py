@@ -169,24 +169,6 @@ def test_clean_shutdown_marker_of_another_process_does_not_vouch_for_a_copy(node
     assert node.start().previous_broker_epoch == -1
 
 
-def test_graceful_shutdown_counts_until_another_process_has_registered(node: Node) -> None:
-    """Only then can the controller tell from the broker epoch that a snapshot of the stopped node was rolled back."""
-    node.stop()
-    for _ in range(2):
-        manager = node.start()
-        assert (manager.knows_last_epoch, manager.previous_broker_epoch) == (True, 17)
-        manager.begin_registration()
-
-
-def test_kill_leaves_the_last_broker_epoch_unless_it_interrupts_a_registration(node: Node) -> None:
-    """The controller can then tell from that epoch that the operator has put a former disk back."""
-    node.run(23)
-    manager = node.start()
-    assert (manager.knows_last_epoch, manager.previous_broker_epoch) == (True, 23)
-    manager.begin_registration()
-    assert not node.start().knows_last_epoch
-
-
 def test_copy_is_recognized_after_a_reboot(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     node.back_up()
     replace_directory(node)

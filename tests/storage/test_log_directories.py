@@ -79,16 +79,6 @@ def test_replaced_disk_does_not_give_the_log_of_a_deleted_topic_to_its_successor
     assert len(manager) == is_same_topic
 
 
-def test_former_disk_of_a_killed_process_counts_as_a_copy() -> None:
-    node = TwoDirectories()
-    node.manager.registered(5)
-    assert not node.restart().is_copy
-    node.manager.registered(7)
-    node.restart(log_dirs="a").registered(9)
-    manager = node.restart()
-    assert manager.is_copy and not manager.verification.is_live_copy
-
-
 def test_log_created_while_a_directory_was_offline_supersedes_the_old_one() -> None:
     """The replica was removed from this broker and added again in the meantime, so the returning directory has stale data."""
     node = TwoDirectories()

@@ -82,8 +82,7 @@ class LifecycleSettings:
     previous_broker_epoch: int
     config: BrokerSettings
     is_copy: bool = False
-    knows_last_epoch: bool = False
-    """Whether `previous_broker_epoch` is the last one that these files have seen. If the broker has had a later one, they are outdated."""
+    earlier_incarnation_ids: tuple[bytes, ...] | None = None
     shutdown_timeout_ms: int = 10_000
 
 
@@ -294,7 +293,8 @@ class BrokerLifecycle:
             rack=settings.rack,
             directories=settings.directories,
             previous_broker_epoch=settings.previous_broker_epoch if nothing_lost else -1,
-            may_be_copy=settings.is_copy or (settings.knows_last_epoch and nothing_lost),
+            may_be_copy=settings.is_copy,
+            earlier_incarnation_ids=settings.earlier_incarnation_ids,
         )
         deadline_ms = min(now_ms + self._timeout.timeout_ms(now_ms), self._registration_deadline_ms)
         self._channel.request(request, lambda reply: self._registered(reply, nothing_lost), deadline_ms=deadline_ms, is_timed=True)

@@ -23,8 +23,7 @@ copy does not preserve:
 | the checksum in `log-bounds` | an operator who restores that file, so that it vouches for older logs | unless a crash may explain it |
 
 A file system without stable inodes makes the original look like a copy. The controller then compares logs, which costs only availability.
-The files of a node that was stopped or killed are also outdated if the controller does not confirm their broker epoch, even if they are
-the original ones, such as those of a former disk.
+The original files can be outdated too, such as those of a former disk (`incarnations.py`).
 
 Invariants
 - The marker is withdrawn before recovery truncates a completed write, so that a second kill cannot hide the loss. The withdrawal needs no
@@ -44,7 +43,7 @@ from collections.abc import Callable, Iterable, Mapping
 
 import attrs
 
-from raftkafka.base.disk import Disk, append_to_file
+from raftkafka.base.disk import Disk
 from raftkafka.base.errors import DiskError
 from raftkafka.base.rules import Rule, Rules
 from raftkafka.storage.bounds_file import BOUNDS_FILE, CHECKSUM_END, read_bounds, stored_checksum
@@ -53,8 +52,6 @@ from raftkafka.storage.directories.meta_properties import META_PROPERTIES_FILE
 
 RUNNING_FILE = "running-broker"
 _NEW_FILE = f"{RUNNING_FILE}.new"
-REGISTERING_FILE = "registering-broker"
-"""An empty file that exists from a request to register until the marker has the new broker epoch. It needs no fsync."""
 VERSION = 1
 NOTHING_KNOWN = -1
 
@@ -91,20 +88,12 @@ class RunningMarker:
         self._directories = directories
         self._unsafe_ignore_reboot = Rule.DETECT_REBOOTS in disabled_rules
         self._markers: dict[LogDirectory, _Marker] = {}
-        self._was_registering = False
 
     def load(self) -> None:
         """Reads the markers. Call it before any file is changed."""
         for directory in self._directories():
             with contextlib.suppress(DiskError, ValueError, KeyError, TypeError):
-                self._was_registering |= self._disk.exists(directory.file(REGISTERING_FILE))
                 self._markers[directory] = self._read(directory)
-
-    def begin_registration(self) -> None:
-        """Records that this process may get a broker epoch, and be killed before it has written the marker."""
-        for directory in self._directories():
-            with contextlib.suppress(DiskError):  # After such a kill, the controller then compares the logs without need.
-                append_to_file(self._disk, directory.file(REGISTERING_FILE), b"")
 
     def identify(self) -> None:
         """Sets the attributes that tell a copy from the original. Call it when the clean shutdown markers have been read."""
@@ -121,11 +110,6 @@ class RunningMarker:
                 has_foreign_shutdown = directory.clean and directory.clean_broker_epoch != marker.broker_epoch
                 self.is_copy_of_running_node |= not marker.is_stopped or has_foreign_shutdown
 
-    def has_outdated_directory(self) -> bool:
-        """Returns whether a process has run without one of the directories during this boot. Its logs may then lack records."""
-        newest_epoch = max((marker.broker_epoch for marker in self._markers.values() if self._is_same_boot(marker)), default=NOTHING_KNOWN)
-        return not self._was_registering and any(0 <= marker.broker_epoch < newest_epoch for marker in self._markers.values())
-
     def killed_epoch(self) -> int:
         """Returns the broker epoch of the previous process if it was killed without losing data, or -1 if data may be missing."""
         markers = [self._markers.get(directory, _Marker()) for directory in self._directories()]
@@ -136,15 +120,6 @@ class RunningMarker:
         """Returns whether the previous process has written `log-bounds`, as every release does whose markers have `stamps`."""
         return any(marker.stamps is not None for marker in self._markers.values())
 
-    def knows_last_epoch(self) -> bool:
-        """Returns whether no process with these files can have got a later broker epoch than the recorded one.
-
-        If the controller has assigned a later one, the node has run with other files. A graceful shutdown counts until the next
-        registration, although a later start may have removed its clean shutdown markers.
-        """
-        was_shut_down = all(directory.clean or self._markers.get(directory, _Marker()).is_stopped for directory in self._directories())
-        return was_shut_down or not self._was_registering
-
     def is_from_this_boot(self) -> bool:
         """Returns whether any directory has a marker that was written during the current boot."""
         return any(self._is_same_boot(self._markers.get(directory, _Marker())) for directory in self._directories())
@@ -152,9 +127,7 @@ class RunningMarker:
     def write(self, broker_epoch: int) -> None:
         """Writes the marker for this broker epoch. If the write fails, the next process counts as one that has lost data."""
         for directory in self._directories():
-            if self._write(directory, _Marker(boot_id=self._disk.boot_id, broker_epoch=broker_epoch)):
-                with contextlib.suppress(DiskError):
-                    self._disk.delete(directory.file(REGISTERING_FILE))
+            self._write(directory, _Marker(boot_id=self._disk.boot_id, broker_epoch=broker_epoch))
 
     def renew_stamps(self) -> None:
         """Writes the markers again. Call it when this process has replaced `log-bounds`."""

@@ -1,0 +1,63 @@
+"""The file with which a broker shows that the controller's last registration of it was made with these log directories.
+
+Each process has a random incarnation id (KIP-631), which the controller stores with its registration. If a log directory does not list that
+id, the node has run without the directory, whose logs may therefore be outdated. Examples are a former disk that an operator has put back,
+and a snapshot of a stopped node that was rolled back. Both have their original inodes, so `running_marker.py` cannot notice them.
+
+Invariant: a process makes its id durable before it requests a registration. So neither a kill nor a power failure makes current files look
+outdated. A write that fails does, which costs only a comparison of logs after the next unclean shutdown.
+
+Format: one hexadecimal id per line. These are the last process that knows that it has registered, and the later ones that have tried.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from collections.abc import Callable, Iterable, Sequence
+
+from raftkafka.base.disk import Disk
+from raftkafka.base.errors import DiskError
+from raftkafka.storage.directories.log_directory import LogDirectory
+
+INCARNATIONS_FILE = "broker-incarnations"
+
+
+class Incarnations:
+    """The file in all online log directories of a node."""
+
+    def __init__(self, disk: Disk, directories: Callable[[], Iterable[LogDirectory]]) -> None:
+        self.earlier_ids: tuple[bytes, ...] = ()
+        """The ids of the earlier processes that all directories list."""
+        self._disk = disk
+        self._directories = directories
+        self._own_id: bytes | None = None
+
+    def load(self) -> None:
+        """Reads the files. One that is missing or unreadable lists no process."""
+        listed = [self._read(directory) for directory in self._directories()]
+        self.earlier_ids = tuple(sorted(set.intersection(*listed))) if listed else ()
+
+    def begin_registration(self, incarnation_id: bytes) -> None:
+        """Adds this process, unless an earlier request has done so."""
+        if self._own_id is None:
+            self._own_id = incarnation_id
+            self._write([*self.earlier_ids, incarnation_id])
+
+    def registered(self) -> None:
+        """Removes the earlier processes. A controller that names one of them from now on has outdated metadata."""
+        if self._own_id is not None and self.earlier_ids:
+            self._write([self._own_id])
+
+    def _read(self, directory: LogDirectory) -> set[bytes]:
+        try:
+            text = self._disk.read_file(directory.file(INCARNATIONS_FILE))
+        except DiskError:
+            return set()
+        return {bytes.fromhex(line.decode()) for line in re.findall(rb"^[0-9a-f]{32}$", text, re.MULTILINE)}
+
+    def _write(self, incarnation_ids: Sequence[bytes]) -> None:
+        text = "".join(f"{each.hex()}\n" for each in incarnation_ids)
+        for directory in self._directories():
+            with contextlib.suppress(DiskError):
+                self._disk.replace_file(directory.file(INCARNATIONS_FILE), text.encode())

@@ -1,0 +1,54 @@
+"""The log directories list the processes that may have registered last with them, so the controller can recognize outdated ones."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+
+from raftkafka.storage.log_manager import LogManager
+from raftkafka.storage.recovery.incarnations import INCARNATIONS_FILE
+from tests.storage.test_log_directories import TwoDirectories
+
+FIRST, SECOND, THIRD = (bytes([number]) * 16 for number in (1, 2, 3))
+
+
+def register(manager: LogManager, incarnation_id: bytes) -> None:
+    manager.incarnations.begin_registration(incarnation_id)
+    manager.registered(incarnation_id[0])
+
+
+@pytest.fixture
+def node() -> TwoDirectories:
+    node = TwoDirectories()
+    register(node.manager, FIRST)
+    return node
+
+
+@pytest.mark.parametrize("loses_power", [False, True])
+def test_process_that_has_tried_to_register_is_listed_with_its_predecessor(node: TwoDirectories, loses_power: bool) -> None:
+    node.restart().incarnations.begin_registration(SECOND)
+    if loses_power:
+        node.disk.crash(random.Random(0))
+    assert node.restart().incarnations.earlier_ids == (FIRST, SECOND)
+
+
+def test_registration_removes_the_earlier_processes(node: TwoDirectories) -> None:
+    register(node.restart(), SECOND)
+    assert node.restart().incarnations.earlier_ids == (SECOND,)
+
+
+def test_process_that_has_run_without_a_directory_is_not_listed_even_after_a_later_attempt(node: TwoDirectories) -> None:
+    register(node.restart(log_dirs="a"), SECOND)
+    node.restart().incarnations.begin_registration(THIRD)
+    assert node.restart().incarnations.earlier_ids == (THIRD,)
+
+
+def test_directory_that_stays_offline_does_not_count(node: TwoDirectories) -> None:
+    register(node.restart(failing=("b",)), SECOND)
+    assert node.restart(failing=("b",)).incarnations.earlier_ids == (SECOND,)
+
+
+def test_corrupt_file_lists_no_process(node: TwoDirectories) -> None:
+    node.disk.replace_file(f"b/{INCARNATIONS_FILE}", b"\xff" * 33)
+    assert node.restart().incarnations.earlier_ids == ()

@@ -148,6 +148,18 @@ def test_seed_with_a_restored_tail_passes(seed: int) -> None:
     run_seed(seed)
 
 
+@pytest.mark.parametrize(
+    "seed",
+    [
+        pytest.param(5059, id="the node is killed before it has registered with the former disk"),
+        pytest.param(13701, id="the former disk was last used before a power failure"),
+    ],
+)
+def test_seed_with_former_files_passes(seed: int) -> None:
+    assert Action.BRING_UP in draw_case(seed).steps
+    run_seed(seed)
+
+
 def test_replica_with_a_corrupt_batch_that_the_others_have_compacted_away_may_need_the_consent() -> None:
     run_seed(427678593)
 

@@ -229,6 +229,7 @@ class Action(enum.StrEnum):
     WAIT_FOR_MOVES = "wait until the logs have moved"
     EXPIRE = "let retention delete the oldest segments"
     FILL_DISKS = "leave each disk just enough space for the batches that it lacks"
+    BRING_UP = "start the nodes that are down, and wait until the cluster is healthy"
     RECOVER = "recover the cluster, and give up the records that the leader lacks"
     ELECT_STALE_REPLICA = "run an unclean election while the other replicas are down"
     CONTINUE = "let the producers continue, as they do at the end of the case"

@@ -95,14 +95,14 @@ def draw_case(seed: int) -> Case:
     """Returns the case of a seed."""
     rng = random.Random(f"{seed}/stale-leaders")
     chance = rng.random()
-    if chance < 0.2:
-        situation = _with_stale_leaders if chance < 0.12 else _with_restored_tail
-        return attrs.evolve(situation(_layout(seed, rng), rng), later_steps=_later_steps(rng))
+    for limit, situation in ((0.12, _with_stale_leaders), (0.2, _with_restored_tail), (0.28, _with_former_files)):
+        if chance < limit:
+            return attrs.evolve(situation(_layout(seed, rng), rng), later_steps=_later_steps(rng))
     return draw_with_deletion(seed)
 
 
 def draw_with_deletion(seed: int) -> Case:
-    """Returns the case of a seed, without the choice of stale leaders or of a restored tail."""
+    """Returns the case of a seed, without the choices of `draw_case`."""
     rng = random.Random(f"{seed}/deletion")
     if rng.random() < 0.1:
         return attrs.evolve(_before_replay(_layout(seed, rng), rng), later_steps=_later_steps(rng))
@@ -342,6 +342,27 @@ def _with_restored_tail(layout: Case, rng: random.Random) -> Case:
     if rng.random() < 0.4:
         steps.append(DeleteRecords(share=rng.uniform(0.3, 1)))
     return _case(layout, _without_power_failures([*steps, Wait(duration_ms=CHECKPOINT_WAIT_MS), *outage]))
+
+
+def _with_former_files(layout: Case, rng: random.Random) -> Case:
+    """A replica's disk or directory is replaced, and the cluster continues. The operator then puts the former one back."""
+    replicas = tuple(rng.sample((1, 2, 3), rng.choice((2, 3))))
+    layout = attrs.evolve(layout, node_count=3, replicas=replicas, min_isr=rng.randint(1, 2))
+    node_id = rng.choice(replicas)
+    others = [each for each in replicas if each != node_id]
+    removal = Damage(node_id=node_id, operation=Operation.MOVE_AWAY, place=rng.choice((Place.NODE, Place.NODE, Place.PARTITION)))
+    steps = [*_history(layout, rng, ()), MoveLeader(node_id=rng.choice(replicas))]
+    if len(replicas) > layout.min_isr:
+        steps += _uncommitted_tail(layout, node_id)
+    before = [*steps, *_stops([node_id], rng), removal]  # Only this stop may be a power failure, whose losses the others replace.
+    steps = [Action.BRING_UP, *_writes(rng), MoveLeader(node_id=rng.choice(replicas)), *_writes(rng)]
+    if rng.random() < 0.3:
+        steps.append(DeleteRecords(share=rng.uniform(0.3, 1)))
+    if len(replicas) == 2 and layout.min_isr == 1 and rng.random() < 0.5:  # Only the replaced files then have the last records.
+        steps += [*_stops(others, rng), Action.WAIT_UNTIL_HEALTHY, *_writes(rng)]
+    stopped = sorted({node_id, *rng.choice(((), others, layout.node_ids))})
+    steps += [*_gap(rng.choice((0, CHECKPOINT_WAIT_MS))), *_stops(stopped, rng), Undo(node_ids=(node_id,)), *_starts(stopped, rng)]
+    return _case(layout, [*before, *_without_power_failures(steps)])
 
 
 def _with_stale_leaders(layout: Case, rng: random.Random) -> Case:

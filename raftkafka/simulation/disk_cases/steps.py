@@ -217,6 +217,10 @@ class CaseCluster:
         match action:
             case Action.WAIT_UNTIL_HEALTHY:
                 self.admin.require_health("before the damage")
+            case Action.BRING_UP:
+                self.operator.bring_up()
+                self.replicas.note_start(self.case.node_ids)
+                self.admin.require_health("after the replacement")
             case Action.READ:
                 self.read(reads_committed=False, patience_ms=GLANCE_MS)
                 if self.has_leader() and self.ledger.give_up_unnoticed_end(self.leader_log()):

@@ -184,16 +184,20 @@ class Transitions:
     def _set_strays_aside(self) -> Generator[int, None, None]:
         """Sets aside the logs that the metadata does not assign to this broker. Their files are kept, because no deletion was requested."""
         for log in list(self._logs):
-            registration = self._replicas.image.partition(log.key)
-            if registration is None or self._replicas.node_id not in registration.replicas:
-                why = (
-                    "the partition is not in the cluster metadata"
-                    if registration is None
-                    else "the cluster metadata does not assign the partition to this broker"
-                )
-                self._logs.set_aside(log.key, self._now_ms, why=why)
-                yield REMOVE_US
             yield CHECK_US
+            image = self._replicas.image
+            registration = image.partition(log.key)
+            if registration is None:
+                why = "the partition is not in the cluster metadata"
+            elif self._replicas.node_id not in registration.replicas:
+                why = "the cluster metadata does not assign the partition to this broker"
+            elif log.topic != image.topics.by_id[log.topic_id].name:
+                why = "the directory is not named after its topic, so it may be a backup of another partition"
+                self._logs.verification.mark_missing(log.key)
+            else:
+                continue
+            self._logs.set_aside(log.key, self._now_ms, why=why)
+            yield REMOVE_US
 
     def _host(
         self, key: PartitionKey, image: MetadataImage, registration: PartitionRegistration, now_ms: int, *, is_new: bool

@@ -224,7 +224,7 @@ class LogManager:
                 yield from directory.loading_checkpoints(self._disk, self._emit)
                 self.verification.read(directory)
                 yield from finding_logs(self._disk, directory, found[directory.path], self._emit, with_generations=self.placement.several)
-        replaced = yield from finding_replaced((log for each in found.values() for log in each.logs), self.verification.recorded_end)
+        replaced = yield from finding_replaced([log for each in found.values() for log in each.logs], self.verification.recorded_end)
         replaced_paths = {log.path for log in replaced}
         for directory in list(self.placement.online()):
             logs = [log for log in found[directory.path].logs if log.path not in replaced_paths]

@@ -59,6 +59,20 @@ def test_stray_log_is_set_aside_and_never_deleted() -> None:
     assert not [name for name in world[1].disk.list_dir("data") if name.endswith("-stray")]
 
 
+def test_directory_with_another_topic_name_is_no_replica() -> None:
+    """It may be a backup of any partition. The replica then counts as missing, although the directory had all that was recorded."""
+    world = World()
+    world.create_topic()
+    world.produce(1, "a")
+    world.run()
+    world.stop(3)
+    world[3].disk.rename("data/events-0", "data/events-1.backup-0")
+    world.restart(3)
+    assert world[3].partition().log.directory == "data/events-0"
+    assert KEY in world[3].logs.verification.incomplete
+    assert [name for name in world[3].disk.list_dir("data") if name.endswith("-stray")]
+
+
 def test_reassignment_removes_the_old_replica_and_fills_the_new_one() -> None:
     world = World(nodes=4)
     world.create_topic(1, 2, 3)

@@ -165,6 +165,22 @@ def test_backup_beside_the_log_does_not_replace_it(prefix: str) -> None:
     assert (world.log.directory, world.values()) == (directory, [*VALUES, b"newer"])
 
 
+@pytest.mark.parametrize(("name", "has_checkpoints"), [("old-0", True), ("events-1.2027-01-00", True), ("events-1.2027-01-00", False)])
+def test_backup_under_another_name_does_not_replace_the_log_despite_a_later_generation(name: str, has_checkpoints: bool) -> None:
+    """The generations of two partitions say nothing about each other."""
+    world, source, _ = moving()
+    world.manager.move(PLACE, source)
+    if has_checkpoints:
+        world.manager.checkpoint({})
+        world.process_pending()
+    world.disk.make_dir(f"{source}/{name}")
+    world.disk.replace_file(f"{source}/{name}/partition.metadata", world.disk.read_file(f"{source}/events-0/partition.metadata"))
+    world.disk.replace_file(f"{source}/{name}/generation", b"99 0")
+    world.disk.kill()
+    world.start()
+    assert (world.log.directory, world.found()) == (f"{source}/events-0", world.values)
+
+
 def test_moved_log_stays_unconfirmed() -> None:
     """Otherwise a divergence would delete its restored records."""
     world, _, target = moving()

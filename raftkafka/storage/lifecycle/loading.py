@@ -12,7 +12,7 @@ Sources: Apache Kafka's file formats (names and suffixes).
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Generator, Iterable
+from collections.abc import Callable, Generator, Sequence
 from contextlib import closing
 from typing import NamedTuple
 
@@ -124,16 +124,20 @@ def _has_records(disk: Disk, path: str) -> bool:
 
 
 def finding_replaced(
-    logs: Iterable[FoundLog], recorded_end: Callable[[LogDirectory, PartitionKey], tuple[int, int]]
+    logs: Sequence[FoundLog], recorded_end: Callable[[LogDirectory, PartitionKey], tuple[int, int]]
 ) -> Generator[int, None, list[FoundLog]]:
     """Returns the logs that are superseded by a later generation in another directory.
 
-    A backup has the same generation as its original. The log with the later recorded end then stays. If both are in one log
-    directory, only the checkpoint files tell which name that log had.
+    A topic has only one name, so a directory with another name is a backup, perhaps of another partition: `orders-0.2027-01-04` looks like
+    partition 4. The name in the checkpoint files stays, or else the shorter one. A backup with the same name has the same generation as its
+    original. The log with the later recorded end then stays, or else the one in its directory's checkpoint files.
     """
+    directories = {log.directory for log in logs}
 
-    def rank(key: PartitionKey, log: FoundLog) -> tuple[Generation, tuple[int, int], bool]:
-        return log.generation, recorded_end(log.directory, key), log.place in log.directory.recovery_points
+    def rank(key: PartitionKey, log: FoundLog) -> tuple[tuple[bool, int], Generation, tuple[int, int], bool]:
+        has_known_name = any(log.place in directory.recovery_points for directory in directories)
+        by_name = has_known_name, -len(log.place.topic)
+        return by_name, log.generation, recorded_end(log.directory, key), log.place in log.directory.recovery_points
 
     kept: dict[PartitionKey, FoundLog] = {}
     older: list[FoundLog] = []

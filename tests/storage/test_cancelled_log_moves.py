@@ -221,3 +221,19 @@ def test_restart_keeps_an_unfinished_copy_if_the_source_has_a_corrupt_batch(monk
     (stray,) = (name for name in world.disk.list_dir(target) if name.endswith("-stray"))
     assert world.disk.read_file(f"{target}/{stray}/{first_segment}") == copied
     assert world.log.damage.is_in_doubt
+
+
+@pytest.mark.parametrize("index", [0, 1], ids=["oldest segment", "later segment"])
+def test_copy_that_has_lost_a_segment_does_not_replace_its_source(index: int) -> None:
+    world, source, _ = moving()
+    (move,) = world.manager.moves
+    while move.lag:
+        world.manager.tick(1, 1)
+    world.process_pending()
+    world.disk.remove_externally(move.copy.segments[index].log_path)
+    for _ in range(20):
+        world.tick()
+    assert (world.where, world.found()) == (source, world.values)
+    world.disk.kill()
+    world.start()
+    assert (world.where, world.found()) == (source, world.values)

@@ -2,6 +2,7 @@
 
 Invariants
 - The target directory's checkpoints include the copy before it gets its final name, so it never inherits stale offsets.
+- The copy's files must still have what was written to them, as far as a start would notice. Otherwise its directory counts as failed.
 - After a crash at any point, the log with the later generation has all records that the node has acknowledged (see `lifecycle/loading.py`).
   If a disk error leaves the outcome of the swap unknown, the source log stays in use and gets the later generation.
 
@@ -63,6 +64,9 @@ def replace_log(
         moved = run_to_completion(opening)
         if moved.offline_reason is not None:
             raise DiskError(path, moved.offline_reason)
+        if moved.damage.needs_scan or _summary(moved) != _summary(copy):
+            moved.close_files()
+            raise DiskError(path, "the files of the copy have changed during the move")
     except DiskError:
         replace_generation(disk, log.directory, move.generation._replace(moves=move.generation.moves + 1))
         raise
@@ -71,3 +75,10 @@ def replace_log(
     moved.set_durable_before(min(log.recovery_point, copy.recovery_point))  # A power failure may still undo the rename.
     moved.take_over(log)
     return moved
+
+
+def _summary(log: PartitionLog) -> tuple[int, ...]:
+    """Returns numbers that change if a segment or a transaction index of a log is missing or shortened."""
+    start_offset, end_offset = log.log_start_offset, log.log_end_offset
+    size_bytes = log.segments.bytes_between(start_offset=start_offset, end_offset=end_offset)
+    return start_offset, end_offset, size_bytes, log.segments.index_checksum(start_offset)

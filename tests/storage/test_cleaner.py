@@ -5,6 +5,7 @@ from __future__ import annotations
 import attrs
 import pytest
 
+from raftkafka.base.disk import Persist
 from raftkafka.base.errors import ApiError
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.storage.batches.compression import Compression
@@ -391,3 +392,19 @@ def test_leader_epoch_keeps_a_batch_if_the_log_starts_inside_its_first_one() -> 
     world.log.advance_log_start(2)
     assert world.clean()
     assert [header.partition_leader_epoch for header in world.headers()] == [1, 2]
+
+
+def test_round_ends_without_a_swap_if_its_file_vanishes_during_the_fsync(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = filled()
+    persist = world.disk.persist
+
+    def persist_and_remove(request: Persist) -> None:
+        persist(request)
+        for path in request.syncs:
+            if path.endswith(".log.cleaned"):
+                world.disk.remove_externally(path)
+
+    monkeypatch.setattr(world.disk, "persist", persist_and_remove)
+    assert world.clean() == 0
+    world.restart()
+    assert len(world.records()) == 24

@@ -26,7 +26,7 @@ from raftkafka.base.errors import CorruptRecord
 from raftkafka.base.rules import Rule, Rules
 from raftkafka.storage.cleaner.filter import BatchFilter, OffsetMap, StepCost, gather_keys
 from raftkafka.storage.cleaner.plan import CleaningPlan, groups
-from raftkafka.storage.cleaner.swap import finish_cleaned_segment, new_cleaned_segment, replaced_paths
+from raftkafka.storage.cleaner.swap import finish_cleaned_segment, new_cleaned_segment, replaced_paths, require_unchanged
 from raftkafka.storage.cleaner.transactions import CleanedTransactions
 from raftkafka.storage.record_batch import BatchHeader, batches, read_header, validate
 from raftkafka.storage.removal import Reason, remove_segment
@@ -189,6 +189,7 @@ class CleaningRound:
         unsafe_skip_sync = Rule.SWAP_ATOMICALLY in self._disabled_rules
         if not unsafe_skip_sync:
             yield Sync(paths)
+        require_unchanged(self._disk, self.log.directory, self._writing)
         self._writing = None
         cleaned = self.log.swap_in(group)
         self._segments_version = self.log.segments.version

@@ -5,7 +5,7 @@
     .swap       a complete new segment, as Apache Kafka and earlier releases name it; read but never written
 
 Invariants
-- The cleaned files are durable before the swap begins.
+- The cleaned files are durable and still complete when the swap begins.
 - A power failure may undo any of the unsynced renames in a directory. So the swap deletes nothing, and each rename either creates a
   `.replaced` file or takes the name that such a rename has freed. If any part of the swap survives, the next startup sees it and finishes
   it.
@@ -20,7 +20,7 @@ import contextlib
 from collections.abc import Sequence
 
 from raftkafka.base.disk import Disk
-from raftkafka.base.errors import CorruptRecord
+from raftkafka.base.errors import CorruptRecord, DiskError
 from raftkafka.storage.checkpoints import OFFSET_GAPS_FILE
 from raftkafka.storage.record_batch import validate
 from raftkafka.storage.removal import Reason, remove_segment, rename_for_deletion
@@ -46,6 +46,14 @@ def finish_cleaned_segment(segment: LogSegment) -> tuple[str, ...]:
     segment.transaction_index.create()
     segment.close()
     return segment.paths
+
+
+def require_unchanged(disk: Disk, directory: str, written: LogSegment) -> None:
+    """Raises `DiskError` if another program has removed or shortened the files of a finished segment since the cleaner wrote them."""
+    with contextlib.closing(LogSegment(disk, directory, written.base_offset, CLEANED_SUFFIX)) as found:
+        found.transaction_index.load()
+        if found.file_size_bytes() != written.size_bytes or found.transaction_index.checksum != written.transaction_index.checksum:
+            raise DiskError(written.log_path, "the files of the cleaned segment have changed")
 
 
 def swap_in(disk: Disk, directory: str, old: Sequence[LogSegment]) -> LogSegment:

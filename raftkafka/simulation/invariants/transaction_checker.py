@@ -66,8 +66,8 @@ class TransactionChecker:
         """The latest committed transaction state for each producer id."""
         self._decisions: dict[int, Marker] = {}
         """The expected marker for each producer's last decided transaction. Each transaction has a distinct object."""
-        self._has_marker: dict[tuple[PartitionKey, int], Marker] = {}
-        """The decision whose marker was written last, by (partition, producer id)."""
+        self._has_marker: dict[tuple[PartitionKey, int], tuple[Marker, int]] = {}
+        """The decision whose marker was written last and the offset of that marker, by (partition, producer id)."""
         self._appended: dict[PartitionKey, _Appended] = {}
         self._open: dict[tuple[PartitionKey, int], None] = {}
         """The (partition, producer id) pairs that have an open transaction."""
@@ -177,8 +177,16 @@ class TransactionChecker:
             seen = self._appended[memory.key] = _Appended(view.leader_epoch)
         own = [batch for batch in new if batch.epoch == view.leader_epoch and batch.base_offset >= seen.end_offset]
         if own:
+            if seen.end_offset == 0:
+                self._forget_markers_from(memory.key, own[0].base_offset)
             seen.end_offset = own[-1].next_offset
             self._queue_appends(view.name, memory.key, mirror.bytes_between(own[0].base_offset, own[-1].next_offset))
+
+    def _forget_markers_from(self, key: PartitionKey, offset: int) -> None:
+        """Forgets the uncommitted markers whose offsets a new leader reuses. Their transactions are open again until the retry."""
+        for (marked_key, producer_id), (_, marker_offset) in list(self._has_marker.items()):
+            if marked_key == key and marker_offset >= offset:
+                del self._has_marker[marked_key, producer_id]
 
     def _queue_appends(self, where: str, key: PartitionKey, data: bytes) -> None:
         for position, header in batches(data):
@@ -207,7 +215,8 @@ class TransactionChecker:
             decision, newest = self._decisions.get(producer_id), self._newest.get(producer_id)
             if marker is None:
                 place = TopicPartition(each.where.rpartition("-")[0], each.key.partition)
-                has_marker = decision is not None and self._has_marker.get((each.key, producer_id)) is decision
+                marked_decision, _ = self._has_marker.get((each.key, producer_id), (None, -1))
+                has_marker = decision is not None and marked_decision is decision
                 transactions.known_to_its_coordinator(place, each.header, newest, has_marker=has_marker)
                 if producer_id in self._unfinished:
                     self._owners[each.key, producer_id] = self._unfinished[producer_id]
@@ -220,7 +229,7 @@ class TransactionChecker:
             if owner is not None and owner is self._unfinished.get(producer_id):
                 transactions.marker_ends_its_own_transaction(each.where, each.header.last_offset, marker, owner.state)
             if decision is not None:
-                self._has_marker[each.key, producer_id] = decision
+                self._has_marker[each.key, producer_id] = decision, each.header.base_offset
 
     def check_completed(self, cluster: ClusterMemory) -> None:
         """Checks that each completed transaction has a committed marker of its own in all its partitions."""

@@ -6,6 +6,8 @@ import random
 
 import pytest
 
+from raftkafka.base.ids import DirectoryId, NodeId
+from raftkafka.storage.directories.meta_properties import MetaProperties, write_meta_properties
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.recovery.incarnations import INCARNATIONS_FILE
 from tests.storage.test_log_directories import TwoDirectories
@@ -47,6 +49,17 @@ def test_process_that_has_run_without_a_directory_is_not_listed_even_after_a_lat
 def test_directory_that_stays_offline_does_not_count(node: TwoDirectories) -> None:
     register(node.restart(failing=("b",)), SECOND)
     assert node.restart(failing=("b",)).incarnations.earlier_ids == (SECOND,)
+
+
+def test_new_directory_does_not_count(node: TwoDirectories) -> None:
+    meta = MetaProperties(node_id=NodeId(1), directory_id=DirectoryId(b"c" * 16), cluster_id="c")
+    write_meta_properties(node.disk, "c", meta)
+    assert node.restart(log_dirs="abc").incarnations.earlier_ids == (FIRST,)
+
+
+def test_used_directory_without_the_file_lists_no_process(node: TwoDirectories) -> None:
+    node.disk.delete(f"b/{INCARNATIONS_FILE}")
+    assert node.restart().incarnations.earlier_ids == ()
 
 
 def test_corrupt_file_lists_no_process(node: TwoDirectories) -> None:

@@ -19,6 +19,7 @@ from collections.abc import Callable, Iterable, Sequence
 from raftkafka.base.disk import Disk
 from raftkafka.base.errors import DiskError
 from raftkafka.storage.directories.log_directory import LogDirectory
+from raftkafka.storage.recovery.running_marker import RUNNING_FILE
 
 INCARNATIONS_FILE = "broker-incarnations"
 
@@ -28,14 +29,14 @@ class Incarnations:
 
     def __init__(self, disk: Disk, directories: Callable[[], Iterable[LogDirectory]]) -> None:
         self.earlier_ids: tuple[bytes, ...] = ()
-        """The ids of the earlier processes that all directories list."""
+        """The ids of the earlier processes that all used directories list."""
         self._disk = disk
         self._directories = directories
         self._own_id: bytes | None = None
 
     def load(self) -> None:
         """Reads the files. One that is missing or unreadable lists no process."""
-        listed = [self._read(directory) for directory in self._directories()]
+        listed = [self._read(directory) for directory in self._directories() if not self._is_new(directory)]
         self.earlier_ids = tuple(sorted(set.intersection(*listed))) if listed else ()
 
     def begin_registration(self, incarnation_id: bytes) -> None:
@@ -48,6 +49,13 @@ class Incarnations:
         """Removes the earlier processes. A controller that names one of them from now on has outdated metadata."""
         if self._own_id is not None and self.earlier_ids:
             self._write([self._own_id])
+
+    def _is_new(self, directory: LogDirectory) -> bool:
+        """Returns whether no broker has used a directory yet. An added disk does not make the others outdated."""
+        try:
+            return not any(self._disk.exists(directory.file(name)) for name in (INCARNATIONS_FILE, RUNNING_FILE))
+        except DiskError:
+            return False
 
     def _read(self, directory: LogDirectory) -> set[bytes]:
         try:

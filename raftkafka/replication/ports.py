@@ -42,6 +42,9 @@ class Logs(Protocol):
     def delete(self, key: PartitionKey, now_ms: int, reason: Reason) -> None:
         """Deletes a log."""
 
+    def mark_missing(self, key: PartitionKey) -> None:
+        """Records that the log which was opened for a partition is not its own."""
+
     def set_aside(self, key: PartitionKey, now_ms: int, *, why: str) -> None:
         """Takes a stray log out of service but keeps its files, because the metadata never requested its deletion."""
 

@@ -193,7 +193,7 @@ class Transitions:
                 why = "the cluster metadata does not assign the partition to this broker"
             elif log.topic != image.topics.by_id[log.topic_id].name:
                 why = "the directory is not named after its topic, so it may be a backup of another partition"
-                self._logs.verification.mark_missing(log.key)
+                self._logs.mark_missing(log.key)
             else:
                 continue
             self._logs.set_aside(log.key, self._now_ms, why=why)

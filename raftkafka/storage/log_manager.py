@@ -350,6 +350,10 @@ class LogManager:
                 self._checkpoints.due_by(now_ms)  # A new topic with the same name must not find these offsets.
             self.verification.forget(directory, log)
 
+    def mark_missing(self, key: PartitionKey) -> None:
+        """Records that the log which was opened for a partition is not its own. Call it before `set_aside`."""
+        self.verification.incomplete[key] = None
+
     def set_aside(self, key: PartitionKey, now_ms: int, *, why: str) -> None:
         """Takes a stray log out of service. Its files are kept under another name, because no deletion was requested."""
         found = self._take_out(key)

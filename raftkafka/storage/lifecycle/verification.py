@@ -198,10 +198,6 @@ class LogVerification:
         """Returns whether the previous process had the log of a partition. The offset checkpoints cannot show that, without topic ids."""
         return bool(self._previous_rows(key))
 
-    def mark_missing(self, key: PartitionKey) -> None:
-        """Records that the log which was opened for a partition is not its own."""
-        self.incomplete[key] = None
-
     def recreating(self, key: PartitionKey, topic: str) -> None:
         """Records that a replica which may have had records starts with an empty log."""
         self.incomplete[key] = None

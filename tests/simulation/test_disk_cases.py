@@ -236,7 +236,7 @@ def test_restored_voters_elect_no_replica_that_had_left_the_isr() -> None:
     restores = (
         Damage(node_id=3, operation=Operation.RESTORE, place=Place.NODE),
         Damage(node_id=2, operation=Operation.RESTORE, place=Place.METADATA_LOG),
-        Damage(node_id=2, operation=Operation.RESTORE, place=Place.NODE_CHECKPOINT, which=0.45),
+        Damage(node_id=2, operation=Operation.RESTORE, place=Place.NODE_CHECKPOINT, which=0.5),
     )
     finished = run(*writes, shut_down(2, 3), *restores, start(*NODES), replicas=(1, 2))
     assert "      data/quorum-checkpoint" in finished.story and not finished.consents

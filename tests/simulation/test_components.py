@@ -183,3 +183,9 @@ def test_scan_drops_a_removed_segment_that_a_power_failure_has_brought_back() ->
 
 def test_recovery_from_the_oldest_snapshot_reopens_no_deleted_transaction() -> None:
     SEARCHES["log"].run(903186278, NO_RULES)
+
+
+@pytest.mark.parametrize("seed", [365871265, 365871852])
+def test_election_of_a_single_voter_counts_only_once_its_vote_is_durable(seed: int) -> None:
+    """In these seeds a power failure undoes such an election before any message has left the node."""
+    SEARCHES["raft"].run(seed, NO_RULES)

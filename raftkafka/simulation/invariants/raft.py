@@ -28,6 +28,8 @@ def election_safety(view: RaftView, memory: RaftMemory) -> Breach | None:
     leader = view.node_id if isinstance(view.role, Leader) else view.leader_id
     if leader is None:
         return None
+    if leader == view.node_id and len(view.voters) == 1 and view.durable_vote[0] < view.epoch:
+        return None  # A single voter leads at once, but sends nothing before its vote is durable. A power failure can undo that election.
     first = memory.leaders.setdefault(view.epoch, leader)
     if first == leader:
         return None

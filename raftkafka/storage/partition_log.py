@@ -637,7 +637,7 @@ class PartitionLog:
         )
         if count == 0:
             return 0
-        self._recall_batches()  # Look the batches up before their segments are removed.
+        self.recall_batches()  # Look the batches up before their segments are removed.
         with _OfflineOnFailure(self):
             if count == len(self._segments):
                 self.roll()
@@ -836,10 +836,10 @@ class PartitionLog:
         except ApiError as error:
             if self._recall_before is None or error.code is not ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER:
                 raise
-        self._recall_batches()
+        self.recall_batches()
         return self.producers.check(header, self.decisions)
 
-    def _recall_batches(self) -> None:
+    def recall_batches(self) -> None:
         """Restores the recent batches that the snapshot omits, because a producer may retry any batch that it has in flight."""
         if self._recall_before is not None:
             with _DamagedOnFailure(self):

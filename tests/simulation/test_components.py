@@ -189,3 +189,8 @@ def test_recovery_from_the_oldest_snapshot_reopens_no_deleted_transaction() -> N
 def test_election_of_a_single_voter_counts_only_once_its_vote_is_durable(seed: int) -> None:
     """In these seeds a power failure undoes such an election before any message has left the node."""
     SEARCHES["raft"].run(seed, NO_RULES)
+
+
+def test_moved_log_recognizes_the_retry_of_a_deleted_batch() -> None:
+    """In this seed the log is restarted before the move, so only its deleted batches show the producer's earlier sequence numbers."""
+    SEARCHES["log"].run(365870307, NO_RULES)

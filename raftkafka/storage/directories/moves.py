@@ -169,6 +169,7 @@ def _copy_chunk(move: LogMove) -> int:
     log, copy = move.log, move.copy
     if log.offline_reason is not None:
         raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, log.offline_reason)
+    log.recall_batches()  # The copy lacks the deleted batches, which a producer may still retry.
     ends_too_early = copy.log_end_offset < log.log_start_offset and copy.log_end_offset < log.first_batch_offset()
     if ends_too_early or move.restart_count != log.restart_count:
         move.restart_count = log.restart_count

@@ -596,6 +596,7 @@ def test_regression_with_fixed_plan(name: str) -> None:
         pytest.param("search", 931371377, id="a follower that is about to join the ISR, and whose connection is half open"),
         pytest.param("search", 315095046, id="a log restart in a directory that was removed"),
         pytest.param("search", 554441935, id="a batch at the offset of an uncommitted marker that the new leader lacks"),
+        pytest.param("search", 142412324, id="a late rejection of a batch that has overtaken its predecessor at a new leader"),
         pytest.param("search", 769277317, id="a commit that got NOT_COORDINATOR after its append, and whose transactional id expired"),
         pytest.param("search", 986459047, id="a delayed reassignment that takes a replica from the healed core"),
         pytest.param("search", 597403531, id="a commit and a new voter in one step"),

@@ -60,6 +60,10 @@ class Batch:
     sequence: int = -1
     timestamp_ms: int = -1
     """The timestamp of the records, which is set when the batch is first sent."""
+    leader_id: int = -1
+    """The broker that got the last attempt."""
+    may_overtake: bool = False
+    """Whether an earlier batch was still in flight to another broker at the last attempt."""
     unsure: bool = False
     is_outcome_unknown: bool = False
     """Whether the outcome of the last attempt is unknown."""

@@ -196,6 +196,8 @@ class PartitionQueue:
             batch.is_outcome_unknown = False
             batch.possible_duplicates += 1
         batch.state = BatchState.SENT
+        batch.leader_id = leader.node_id
+        batch.may_overtake = any(each.number < batch.number and each.leader_id != leader.node_id for each in self._in_flight)
         topic, partition = self._topic_partition
         data = TopicProduceData(
             name=topic,
@@ -319,6 +321,8 @@ class PartitionQueue:
 
     def _may_be_out_of_order(self, batch: Batch) -> bool:
         """Returns whether a leader may reject the sequence number of the first unacknowledged batch, as Apache Kafka would too."""
+        if batch.may_overtake:  # The leader may have rejected it before the earlier batch arrived, whose response was faster.
+            return True
         # A leader without state for a producer accepts any first sequence number, because retention may have deleted the earlier batches.
         # So if one batch went to a deposed leader, and the next to a successor without such state, the first is correctly rejected.
         may_be_unknown = not batch.previous_payload or self._recording.is_batch_deleted(self._topic_partition, batch.previous_payload)

@@ -115,7 +115,7 @@ class LogRelocation:
         """
         for copy in copies:
             log = self._ports.log_of(PartitionKey(copy.topic_id, copy.place.partition))
-            if log is not None:
+            if log is not None and not log.damage.needs_scan:
                 yield from _verifying(log)
             if log is None or log.offline_reason is not None or log.damage.needs_scan:
                 self._removal.set_aside(copy.directory, copy.name, str(copy.place), why="the source log of the move is missing or damaged")

@@ -73,12 +73,12 @@ class LogWorld:
         batch = memoryview(bytearray(produced(*values, **fields)))
         return self.log.append_as_leader(batch, leader_epoch=epoch, wall_ms=wall_ms, origin=origin)
 
-    def end_transaction(self, control_type: ControlType, *, producer_id: int, coordinator_epoch: int = 0) -> AppendResult:
+    def end_transaction(self, control_type: ControlType, *, producer_id: int, coordinator_epoch: int = 0, epoch: int = 0) -> AppendResult:
         """Appends a marker as the transaction coordinator does."""
         marker = build_end_transaction_marker(
             producer_id=producer_id, producer_epoch=0, control_type=control_type, coordinator_epoch=coordinator_epoch, timestamp=1000
         )
-        return self.log.append_as_leader(marker, leader_epoch=0, wall_ms=1000, origin=AppendOrigin.COORDINATOR)
+        return self.log.append_as_leader(marker, leader_epoch=epoch, wall_ms=1000, origin=AppendOrigin.COORDINATOR)
 
     def headers(self) -> list[BatchHeader]:
         """Returns the headers of all batches from the log start offset on, read in small chunks."""

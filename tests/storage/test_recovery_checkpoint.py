@@ -38,7 +38,7 @@ def fill(world: LogWorld, count: int = 200, *, epoch: int = 0) -> None:
         append(world, number % 2, epoch)
         if number % 40 == 0:
             append(world, 9, epoch, transactional=True)
-            world.end_transaction(ControlType.ABORT if number % 80 else ControlType.COMMIT, producer_id=9)
+            world.end_transaction(ControlType.ABORT if number % 80 else ControlType.COMMIT, producer_id=9, epoch=epoch)
 
 
 def state(world: LogWorld) -> object:
@@ -127,3 +127,15 @@ def test_no_checkpoint_when_the_log_has_too_many_producers(world: LogWorld, monk
     monkeypatch.setattr(recovery_checkpoint, "MAX_PRODUCERS", 2)
     fill(world)
     assert recovery_checkpoint.find(world.disk, DIRECTORY) is None
+
+
+def test_records_whose_deletion_a_kill_has_undone_get_their_epochs_back(world: LogWorld) -> None:
+    fill(world, 20)
+    fill(world, 20, epoch=3)
+    epochs = world.log.epochs.entries
+    world.flush()
+    world.log.advance_log_start(30)
+    fill(world, epoch=3)
+    world.restart()
+    assert world.log.log_start_offset == 0
+    assert world.log.epochs.entries == epochs

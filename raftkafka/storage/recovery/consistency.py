@@ -68,7 +68,7 @@ def require_bounds(log: PartitionLog, expected: Expectation) -> None:
         )
 
 
-def requiring_consistency(log: PartitionLog, expected: Expectation, *, with_epochs: bool) -> Generator[int, None, None]:
+def requiring_consistency(log: PartitionLog, expected: Expectation) -> Generator[int, None, None]:
     """Raises `CorruptRecord` unless the segments fit together, and the derived state matches them. Raises `DiskError`."""
     recorded = expected.bounds
     # After a power failure no checksum is current, and a scan of every log would take too long.
@@ -80,7 +80,7 @@ def requiring_consistency(log: PartitionLog, expected: Expectation, *, with_epoc
         raise CorruptRecord("a transaction index lists a marker before its segment")
     if not (yield from _segments_fit(log)):
         raise CorruptRecord("a segment does not end where the next one begins")
-    if with_epochs and not (yield from _epochs_match(log)):
+    if not (yield from _epochs_match(log)):
         raise CorruptRecord("the leader epochs do not match the batches")
 
 

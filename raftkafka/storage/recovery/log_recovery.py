@@ -232,8 +232,7 @@ class _Opening:
         if segments or log.log_start_offset > 0:
             yield from _load_derived(disk, log, segments, scanned, epochs)
         if self.is_checked:
-            # The leader epochs of a recovery checkpoint need no check, because it has a checksum.
-            yield from requiring_consistency(log, self.expected, with_epochs=scanned is None or scanned.checkpoint is None)
+            yield from requiring_consistency(log, self.expected)
         if clean and not self._has_removed_segments:  # A graceful shutdown must fsync a removal, or the files could seem to be restored.
             log.mark_clean()
         return log

@@ -602,6 +602,7 @@ def test_regression_with_fixed_plan(name: str) -> None:
         pytest.param("search", 597403531, id="a commit and a new voter in one step"),
         pytest.param("search", 597403601, id="a power failure just after a repair has removed all segments"),
         pytest.param("search", 326174803, id="a kill that undoes a deletion, whose leader epochs the recovery checkpoint lacks"),
+        pytest.param("search", 326175344, id="a power failure that tears log-bounds during a clean start"),
         pytest.param("search", 312264979, id="a power failure of the last in-sync replica before any node has loaded the metadata"),
     ],
 )

@@ -185,17 +185,20 @@ class Invariants:
         # A process changes no log before it is ready, so a power failure until then loses nothing.
         was_idle = before is not None and before.started_cleanly and not before.has_ready_logs()
         started_cleanly = was_idle or not process.is_unclean_restart
+        has_lost_power = machine.loss_count != self._losses_at_start.get(machine.name, 0)
+        self._losses_at_start[machine.name] = machine.loss_count
         memory.processes[node_id] = ProcessMemory(
             node_id,
             incarnation_id=components.links.incarnation_id,
-            incomplete_partitions=self._incomplete_partitions(machine, node_id, started_cleanly=started_cleanly),
+            incomplete_partitions={} if started_cleanly else self._incomplete_partitions(node_id, has_lost_power=has_lost_power),
             started_cleanly=started_cleanly,
             has_ready_logs=lambda: components.logs.ready,
             has_damage=node_id in self._world.damage.damaged_replicas().values(),
             must_retract_clean_shutdown=lambda: components.lifecycle is not None and components.lifecycle.must_retract_clean_shutdown,
             is_scanning_logs_after_kill=lambda: components.logs.verification.was_killed and not components.logs.ready,
         )
-        if process.is_unclean_restart and not self._left_log_bounds.get(machine.name, True):
+        # A power failure during a start can tear the new `log-bounds`, although no log has changed.
+        if process.is_unclean_restart and (has_lost_power or not self._left_log_bounds.get(machine.name, True)):
             memory.processes[node_id].started_with_loss = True  # The broker cannot prove its logs complete, and must assume a loss.
         responses = process.frame_listener = ResponseChecker(memory, components.services, self._producers)
         return _CheckedProcess(
@@ -219,12 +222,9 @@ class Invariants:
             ),
         )
 
-    def _incomplete_partitions(self, machine: Machine, node_id: NodeId, *, started_cleanly: bool) -> dict[PartitionKey, None]:
+    def _incomplete_partitions(self, node_id: NodeId, *, has_lost_power: bool) -> dict[PartitionKey, None]:
         """Returns the partitions in which this process may be missing records. A kill neither adds nor removes any."""
-        lost_before, self._losses_at_start[machine.name] = self._losses_at_start.get(machine.name, 0), machine.loss_count
-        if started_cleanly:
-            return {}
-        if machine.loss_count != lost_before:
+        if has_lost_power:
             return dict.fromkeys(key for key, each in self.memory.partitions.items() if node_id in each.mirrors)
         before = self.memory.processes.get(node_id)
         return dict(before.incomplete_partitions) if before is not None else {}

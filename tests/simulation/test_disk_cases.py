@@ -172,6 +172,10 @@ def test_partition_and_log_bounds_of_a_killed_process_are_restored() -> None:
     run_seed(209448221)
 
 
+def test_node_whose_directory_was_removed_halts_between_two_batches_of_one_step() -> None:
+    run_seed(326175324)
+
+
 def test_seed_repeats_its_run() -> None:
     first: list[str] = []
     second: list[str] = []

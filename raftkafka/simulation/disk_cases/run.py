@@ -165,6 +165,7 @@ class CaseRun:
                 self.cluster.perform(step)
             except ProducerFailed as failure:
                 self.cluster.say(f"    {failure}")
+                self._forget_writes_to_removed_files()
                 # A replica that is repaired, or that starts its log anew, does not get the deleted batches of a producer back.
                 may_have_lost_state = self.cluster.deleted_below > 0 or any(map(self.cluster.may_have_lost, TOPICS))
                 if self.cluster.running_with_damage:
@@ -173,12 +174,15 @@ class CaseRun:
                     failed.add(step.producer)
                 elif step.producer is None or not (self.cluster.may_have_lost(TRANSACTION_STATE) and self._regains_epoch(step.producer)):
                     raise Violation(f"a producer cannot continue: {failure}", invariant=RECOVERY_WORKS) from None
-            if self.cluster.running_with_damage:
-                self._ledger.keep_only(self._replicas.read(TOPIC))
+            self._forget_writes_to_removed_files()
         if self.cluster.may_have_lost(TRANSACTION_STATE):
             self._ledger.forgive_false_duplicates(self._replicas.read(TOPIC))
         self._end_transactions()
         self._restart_if_damage_is_unnoticed()
+
+    def _forget_writes_to_removed_files(self) -> None:
+        if self.cluster.running_with_damage:
+            self._ledger.keep_only(self._replicas.read(TOPIC))
 
     def _regains_epoch(self, producer: int) -> bool:
         """Restarts a producer until it can write. A coordinator that has lost records gives it outdated epochs at first."""

@@ -176,6 +176,10 @@ def test_node_whose_directory_was_removed_halts_between_two_batches_of_one_step(
     run_seed(326175324)
 
 
+def test_gaps_of_a_compacted_log_are_holes_without_the_file_that_explains_them() -> None:
+    run_seed(326174991)
+
+
 def test_seed_repeats_its_run() -> None:
     first: list[str] = []
     second: list[str] = []

@@ -211,12 +211,14 @@ class Replicas:
     def _leaves_apparent_hole(self, node_id: int, *, before: StoredLog, after: StoredLog) -> bool:
         """Returns whether a broker may report a hole after a change, even if no record is missing from its files in the end.
 
-        It cannot know that a lost batch was empty, or that a loss was once accepted. And a running broker keeps a removed file open.
+        It cannot know that a lost batch was empty, that a loss was once accepted, or that a gap is from a compaction. And a running broker
+        keeps a removed file open.
         """
         remaining_offsets = {each.base_offset for each in after.batches}
         lost = [each for each in before.batches if each.base_offset >= after.start_offset and each.base_offset not in remaining_offsets]
         has_lost_consent = bool(before.accepted_loss) and after.accepted_loss != before.accepted_loss
-        return has_lost_consent or any(each.is_empty or self._runtime.is_running(node_id) for each in lost)
+        has_unexplained_gaps = before.may_have_gaps and not after.may_have_gaps and bool(after.batches)
+        return has_lost_consent or has_unexplained_gaps or any(each.is_empty or self._runtime.is_running(node_id) for each in lost)
 
     def _read(self, node_id: int, topic: str) -> StoredLog:
         log = self._read_intact_batches(node_id, topic).without(self.uncommitted)

@@ -78,6 +78,8 @@ class StoredLog:
     """Whether the file `partition.metadata` is readable."""
     is_restored: bool = False
     """Whether the broker has recorded that an operator has put deleted segments back."""
+    may_have_gaps: bool = False
+    """Whether the broker has recorded that the log was compacted."""
     has_unreadable_bytes: bool = False
     accepted_loss: bytes = b""
     """The content of the file that lists the holes whose loss an operator has accepted."""
@@ -156,6 +158,7 @@ def read_log(files: Files, topic: str, topic_id: bytes) -> StoredLog:
         on_disk=on_disk,
         has_topic_id=named is not None,
         is_restored="restored-segments" in contents,
+        may_have_gaps="offset-gaps" in contents,
         has_unreadable_bytes=sum(batch.size_bytes for batch in batches) < sum(len(contents[f"{start:020d}.log"]) for start in own),
         accepted_loss=contents.get("accepted-loss", b""),
         aborted=frozenset(each for name, data in contents.items() if name.endswith(".txnindex") for each in _aborted_transactions(data)),

@@ -180,6 +180,10 @@ def test_gaps_of_a_compacted_log_are_holes_without_the_file_that_explains_them()
     run_seed(326174991)
 
 
+def test_voter_notices_an_older_metadata_log_after_a_power_failure() -> None:
+    run_seed(326174857)
+
+
 def test_seed_repeats_its_run() -> None:
     first: list[str] = []
     second: list[str] = []

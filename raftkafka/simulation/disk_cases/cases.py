@@ -285,6 +285,11 @@ class Case:
         return any(isinstance(step, Stop) and step.shutdown is Shutdown.POWER_FAILURE for step in self.steps)
 
     @property
+    def damaged_voters(self) -> set[int]:
+        """The nodes whose metadata log is damaged apart from their other files."""
+        return {step.node_id for step in self.steps if isinstance(step, Damage) and step.place in (Place.METADATA_FILE, Place.METADATA_LOG)}
+
+    @property
     def moves_logs(self) -> bool:
         return any(isinstance(step, MoveLogs) for step in self.steps)
 

@@ -176,19 +176,8 @@ def _ordinary(layout: Case, rng: random.Random) -> Case:
     elif _is_restored_partition(damages[0]) and random.Random(f"{layout.seed}/older-bounds").random() < 0.5:  # Or with false evidence.
         damages.append(attrs.evolve(damages[0], operation=Operation.RESTORE, place=Place.LOG_BOUNDS))
     steps = [*_history(layout, rng, damages), *_outage(layout, rng, damages)]
-    if _hides_metadata_loss(layout, steps):
-        steps = _without_power_failures(steps)
     is_undone = rng.random() < 0.2 and not _rolls_back_quorum(layout, damages)
     return _case(layout, steps + _undoing(damages, rng) if is_undone else steps)
-
-
-def _hides_metadata_loss(layout: Case, steps: Sequence[Step]) -> bool:
-    """Returns whether most voters lose both files of the metadata log and power, and so the `quorum-checkpoint` that would show it."""
-    damages = (step for step in steps if isinstance(step, Damage) and step.operation in _REMOVALS)
-    with_loss = {damage.node_id for damage in damages if damage.place in (Place.METADATA_FILE, Place.METADATA_LOG)}
-    power_failures = (step for step in steps if isinstance(step, Stop) and step.shutdown is Shutdown.POWER_FAILURE)
-    without_power = {node_id for step in power_failures for node_id in step.node_ids}
-    return len(with_loss & without_power) > layout.node_count // 2
 
 
 def _is_restored_partition(damage: Damage) -> bool:

@@ -12,7 +12,7 @@ from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.disk_cases.admin import UNCLEAN, Admin
 from raftkafka.simulation.disk_cases.cases import LOG_DIR, TOPIC, TOPICS, Case, Shutdown
 from raftkafka.simulation.disk_cases.operations import Change, Contents, Disks
-from raftkafka.simulation.disk_cases.runtime import META_PROPERTIES, METADATA_LOG, wait_until
+from raftkafka.simulation.disk_cases.runtime import META_PROPERTIES, METADATA_LOG, QUORUM_CHECKPOINT, wait_until
 from raftkafka.simulation.disk_cases.simulated_files import SimulatedFiles
 from raftkafka.simulation.disk_cases.wire import Wire, partitions_in
 from raftkafka.simulation.world import Violation
@@ -20,7 +20,6 @@ from raftkafka.storage.recovery.running_marker import RUNNING_FILE, mark_as_copy
 
 INVARIANT = "the advised recovery works"
 MAX_REMEDIES = 6
-QUORUM_CHECKPOINT = f"{LOG_DIR}/quorum-checkpoint"
 
 
 class Operator:

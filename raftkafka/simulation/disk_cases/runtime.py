@@ -9,6 +9,7 @@ from raftkafka.simulation.disk_cases.cases import LOG_DIR, Shutdown
 
 METADATA_LOG = f"{LOG_DIR}/__cluster_metadata-0"
 META_PROPERTIES = f"{LOG_DIR}/meta.properties"
+QUORUM_CHECKPOINT = f"{LOG_DIR}/quorum-checkpoint"
 FIRST_POLL_MS = 20
 LONGEST_POLL_MS = 500
 

@@ -12,7 +12,7 @@ from raftkafka.simulation.cluster import SimCluster
 from raftkafka.simulation.disk_cases.cases import LOG_DIR, SECOND_LOG_DIR, Case, Shutdown
 from raftkafka.simulation.disk_cases.draw import draw_case
 from raftkafka.simulation.disk_cases.run import CaseRun
-from raftkafka.simulation.disk_cases.runtime import META_PROPERTIES, METADATA_LOG
+from raftkafka.simulation.disk_cases.runtime import META_PROPERTIES, METADATA_LOG, QUORUM_CHECKPOINT
 from raftkafka.simulation.disk_cases.simulated_files import SimulatedFiles, SmallDisk
 from raftkafka.simulation.disk_cases.steps import CaseCluster
 from raftkafka.simulation.events import US_PER_MS, Promise
@@ -63,6 +63,7 @@ class SimulatedRuntime:
         self._awaited: Side | None = None
         self._has_started: set[int] = set()
         self._cluster_id = cluster.cluster_id
+        self._damaged_voters = case.damaged_voters
         for machine in self.world.machines.values():
             machine.disk = SmallDisk()
             machine.failing_disk_faults = 1  # A node may exit because of its files. The case decides whether that is a violation.
@@ -90,7 +91,10 @@ class SimulatedRuntime:
     def stop(self, node_ids: Sequence[int], shutdown: Shutdown) -> None:
         action = {Shutdown.GRACEFUL: Machine.stop, Shutdown.KILL: Machine.kill, Shutdown.POWER_FAILURE: Machine.power_off}[shutdown]
         for node_id in node_ids:
-            action(self._machine(node_id))
+            machine = self._machine(node_id)
+            if node_id in self._damaged_voters and machine.disk.exists(QUORUM_CHECKPOINT):
+                machine.disk.fsync(QUORUM_CHECKPOINT)  # The operating system has written the only file that reveals that damage.
+            action(machine)
         if not self.world.run_until(lambda: not any(map(self.is_running, node_ids)), timeout_ms=SHUTDOWN_TIMEOUT_MS):
             raise Violation(f"the nodes {list(filter(self.is_running, node_ids))} do not shut down", invariant="progress")
         for node_id in node_ids:

@@ -86,9 +86,9 @@ LIMITS: Mapping[str, str] = {
     "The search `disks` checks an abort whose entry in a transaction index was lost after a power failure": (
         "After a reboot, a broker cannot know which indexes its fsynced segments had. Apache Kafka too then serves the aborted records."
     ),
-    "The search `disks` removes metadata files from most voters just after they have lost power": (
-        "This is a weakness of the broker, which does not fsync `quorum-checkpoint`. Those voters may not notice the loss, and then start "
-        "without the topics. The partitions become stray logs."
+    "The search `disks` damages the metadata log of a voter whose `quorum-checkpoint` a power failure has made older": (
+        "This is a weakness of the broker, which leaves it to the operating system to write that file. The voter may not notice the "
+        "damage, and then vote twice in an epoch or start without the topics. Apache Kafka has no such file at all."
     ),
     "The search `disks` overwrites a partition's directory and `log-bounds` in place": (
         "If the backup is from the process that was killed, no file shows the rollback. The manual states that limit."

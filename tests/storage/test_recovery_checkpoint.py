@@ -58,7 +58,7 @@ def state(world: LogWorld) -> object:
 
 
 def test_restart_after_a_kill_reads_little_and_recovers_everything(world: LogWorld) -> None:
-    fill(world, 1000)
+    fill(world, 2000)
     fill(world, 50, epoch=3)
     before = state(world)
     moved_bytes = world.disk.moved_bytes

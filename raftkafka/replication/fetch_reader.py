@@ -243,6 +243,9 @@ def diverging_epoch(partition: Partition, context: FetchContext, requested: Fetc
     epoch, end_offset = log.epochs.end_offset_for(last_fetched_epoch)
     if epoch < 0:
         raise ApiError(ErrorCode.OFFSET_OUT_OF_RANGE, f"leader epoch {last_fetched_epoch} is unknown to {partition}")
+    gap = log.damage.restoration_gap_at(end_offset)
+    if gap is not None and gap.end_offset == requested.fetch_offset <= requested.high_watermark:
+        return None  # This log has only guessed the epochs of the gap, so they cannot contradict the committed records that fill it.
     if context.is_follower and log.epochs.epoch_at(end_offset - 1) < 0:
         # Compaction may have left a gap before the first known epoch. Nothing shows that the follower's records there were committed.
         end_offset = min(end_offset, log.log_start_offset)

@@ -324,6 +324,39 @@ def test_operator_restores_deleted_records_whose_files_are_still_there(offset: i
         assert cluster.consumed() == [*VALUES, b"new"]
 
 
+@pytest.mark.parametrize("has_later_records", [False, True], ids=["the gap ends the log", "the leader has records after the gap"])
+@pytest.mark.parametrize("gap_begins_an_epoch", [False, True], ids=["one epoch", "two epochs"])
+def test_follower_keeps_the_restored_segments_that_the_leader_has_not_got_back(gap_begins_an_epoch: bool, has_later_records: bool) -> None:
+    cluster = DamagedCluster((1, 2), min_isr=1, properties={"log.retention.check.interval.ms": "200"})
+    values = list(VALUES)
+    if gap_begins_an_epoch:
+        cluster.move_leader(2)
+        cluster.move_leader(1)
+        cluster.produce(b"newer epoch")
+        values.append(b"newer epoch")
+    for node_id in (1, 2):
+        cluster.log(node_id).roll()
+    backup = {segment(index): cluster.machine(2).disk.read_file(segment(index)) for index in range(3)}
+    cluster.delete_records(len(values))
+    cluster.stop([2])
+    if has_later_records:
+        cluster.stop([1])
+        cluster.start(1, run_ms=3_000)
+        cluster.produce(b"later")
+        values.append(b"later")
+    cluster.stop([1])
+    cluster.machine(1).disk.replace_file(segment(0), backup[segment(0)])
+    for path, data in backup.items():
+        cluster.machine(2).disk.replace_file(path, data)
+    cluster.start(1, 2, run_ms=5_000)
+    cluster.wait_until_healthy()
+    assert cluster.partition.leader == 1
+    cluster.produce(b"new")
+    cluster.move_leader(2)
+    assert cluster.consumed() == [*values, b"new"]
+    cluster.wait_until_healthy()
+
+
 def test_removed_follower_keeps_its_restored_segments() -> None:
     cluster = DamagedCluster(properties={"log.retention.check.interval.ms": "200"})
     backup = cluster.machine(2).disk.read_file(segment(0))

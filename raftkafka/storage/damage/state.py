@@ -94,6 +94,11 @@ class LogDamage:
         """Returns the hole that contains `offset`, or None."""
         return next((hole for hole in self.holes if hole.start_offset <= offset < hole.end_offset), None)
 
+    def restoration_gap_at(self, offset: int) -> Hole | None:
+        """Returns the gap after restored segments if it contains `offset` or ends there, and otherwise None."""
+        gaps = filter(self.is_accepted, self.holes if self.is_restored else ())
+        return next((gap for gap in gaps if gap.start_offset <= offset <= gap.end_offset), None)
+
     def offset_of_corrupt_copy(self, batch: BatchHeader) -> int | None:
         """Returns the offset at which an unaccepted hole seems to have this idempotent batch, or None.
 

@@ -1,4 +1,4 @@
-"""The request handlers, one module per API key. The five share state APIs share one module.
+"""The request handlers, one module per API, named after its `ApiKey`. The five share state APIs share one module.
 
 Each module has a function `handle` that handles a request. It also has a function `error_response` that builds an error response, unless
 the response needs only its top-level error fields. Its docstring lists the supported versions, the behaviour, and anything that is not
@@ -26,84 +26,15 @@ from raftkafka.broker.services import Services
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.registry import APIS
 
-SUPPORTED_APIS: Mapping[int, str] = {
-    ApiKey.PRODUCE: "produce",
-    ApiKey.FETCH: "fetch",
-    ApiKey.LIST_OFFSETS: "list_offsets",
-    ApiKey.METADATA: "metadata",
-    ApiKey.OFFSET_COMMIT: "offset_commit",
-    ApiKey.OFFSET_FETCH: "offset_fetch",
-    ApiKey.FIND_COORDINATOR: "find_coordinator",
-    ApiKey.JOIN_GROUP: "join_group",
-    ApiKey.HEARTBEAT: "heartbeat",
-    ApiKey.LEAVE_GROUP: "leave_group",
-    ApiKey.SYNC_GROUP: "sync_group",
-    ApiKey.DESCRIBE_GROUPS: "describe_groups",
-    ApiKey.LIST_GROUPS: "list_groups",
-    ApiKey.SASL_HANDSHAKE: "sasl_handshake",
-    ApiKey.API_VERSIONS: "api_versions",
-    ApiKey.CREATE_TOPICS: "create_topics",
-    ApiKey.DELETE_TOPICS: "delete_topics",
-    ApiKey.DELETE_RECORDS: "delete_records",
-    ApiKey.INIT_PRODUCER_ID: "init_producer_id",
-    ApiKey.OFFSET_FOR_LEADER_EPOCH: "offset_for_leader_epoch",
-    ApiKey.ADD_PARTITIONS_TO_TXN: "add_partitions_to_txn",
-    ApiKey.ADD_OFFSETS_TO_TXN: "add_offsets_to_txn",
-    ApiKey.END_TXN: "end_txn",
-    ApiKey.WRITE_TXN_MARKERS: "write_txn_markers",
-    ApiKey.TXN_OFFSET_COMMIT: "txn_offset_commit",
-    ApiKey.DESCRIBE_ACLS: "describe_acls",
-    ApiKey.CREATE_ACLS: "create_acls",
-    ApiKey.DELETE_ACLS: "delete_acls",
-    ApiKey.DESCRIBE_CONFIGS: "describe_configs",
-    ApiKey.ALTER_CONFIGS: "alter_configs",
-    ApiKey.ALTER_REPLICA_LOG_DIRS: "alter_replica_log_dirs",
-    ApiKey.DESCRIBE_LOG_DIRS: "describe_log_dirs",
-    ApiKey.SASL_AUTHENTICATE: "sasl_authenticate",
-    ApiKey.CREATE_PARTITIONS: "create_partitions",
-    ApiKey.DELETE_GROUPS: "delete_groups",
-    ApiKey.ELECT_LEADERS: "elect_leaders",
-    ApiKey.INCREMENTAL_ALTER_CONFIGS: "incremental_alter_configs",
-    ApiKey.ALTER_PARTITION_REASSIGNMENTS: "alter_partition_reassignments",
-    ApiKey.LIST_PARTITION_REASSIGNMENTS: "list_partition_reassignments",
-    ApiKey.OFFSET_DELETE: "offset_delete",
-    ApiKey.DESCRIBE_CLIENT_QUOTAS: "describe_client_quotas",
-    ApiKey.ALTER_CLIENT_QUOTAS: "alter_client_quotas",
-    ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS: "describe_user_scram_credentials",
-    ApiKey.ALTER_USER_SCRAM_CREDENTIALS: "alter_user_scram_credentials",
-    ApiKey.DESCRIBE_QUORUM: "describe_quorum",
-    ApiKey.UPDATE_FEATURES: "update_features",
-    ApiKey.DESCRIBE_CLUSTER: "describe_cluster",
-    ApiKey.DESCRIBE_PRODUCERS: "describe_producers",
-    ApiKey.UNREGISTER_BROKER: "unregister_broker",
-    ApiKey.DESCRIBE_TRANSACTIONS: "describe_transactions",
-    ApiKey.LIST_TRANSACTIONS: "list_transactions",
-    ApiKey.CONSUMER_GROUP_HEARTBEAT: "consumer_group_heartbeat",
-    ApiKey.CONSUMER_GROUP_DESCRIBE: "consumer_group_describe",
-    ApiKey.LIST_CONFIG_RESOURCES: "list_config_resources",
-    ApiKey.DESCRIBE_TOPIC_PARTITIONS: "describe_topic_partitions",
-    ApiKey.SHARE_GROUP_HEARTBEAT: "share_group_heartbeat",
-    ApiKey.SHARE_GROUP_DESCRIBE: "share_group_describe",
-    ApiKey.SHARE_FETCH: "share_fetch",
-    ApiKey.SHARE_ACKNOWLEDGE: "share_acknowledge",
-    ApiKey.ADD_RAFT_VOTER: "add_raft_voter",
-    ApiKey.REMOVE_RAFT_VOTER: "remove_raft_voter",
-    ApiKey.INITIALIZE_SHARE_GROUP_STATE: "share_group_state",
-    ApiKey.READ_SHARE_GROUP_STATE: "share_group_state",
-    ApiKey.WRITE_SHARE_GROUP_STATE: "share_group_state",
-    ApiKey.DELETE_SHARE_GROUP_STATE: "share_group_state",
-    ApiKey.READ_SHARE_GROUP_STATE_SUMMARY: "share_group_state",
-    ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS: "describe_share_group_offsets",
-    ApiKey.ALTER_SHARE_GROUP_OFFSETS: "alter_share_group_offsets",
-    ApiKey.DELETE_SHARE_GROUP_OFFSETS: "delete_share_group_offsets",
-}
-"""The module of each API that is supported and advertised."""
-
-CUSTOM_APIS: Mapping[int, str] = {
-    ApiKey.BALANCE_CLUSTER: "balance_cluster",
-    ApiKey.DESCRIBE_FAILURES: "describe_failures",
-}
+CUSTOM_APIS: Mapping[int, str] = {key: key.name.lower() for key in (ApiKey.BALANCE_CLUSTER, ApiKey.DESCRIBE_FAILURES)}
 """The module of each API that is specific to raftkafka. These are supported but not advertised."""
+
+SUPPORTED_APIS: Mapping[int, str] = {
+    key: "share_group_state" if "SHARE_GROUP_STATE" in key.name else key.name.lower()
+    for key in ApiKey
+    if key not in CUSTOM_APIS and key is not ApiKey.UPDATE_RAFT_VOTER
+}
+"""The module of each API that is supported and advertised. UpdateRaftVoter has none, because only controllers send it to each other."""
 
 Handle = Callable[[Services, Any, RequestContext, Respond], None]
 

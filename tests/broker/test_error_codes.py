@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib
+import random
 import re
 
 import pytest
@@ -10,8 +11,10 @@ import pytest
 from raftkafka.base.errors import ApiError, CorruptRecord, ErrorCode
 from raftkafka.base.ids import NO_TOPIC_ID, PartitionKey
 from raftkafka.broker.coordinators.share_state_messages import request_of
-from raftkafka.broker.handlers import CUSTOM_APIS, SUPPORTED_APIS
+from raftkafka.broker.handlers import CUSTOM_APIS, SUPPORTED_APIS, handler
 from raftkafka.coordinator.share_states import ShareStateRequest, StateApi
+from raftkafka.protocol.api_keys import ApiKey
+from raftkafka.protocol.framing import write_message
 from raftkafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse, DeleteTopicState
 from raftkafka.protocol.messages.describe_producers import DescribeProducersRequest, DescribeProducersResponse
 from raftkafka.protocol.messages.describe_producers import TopicRequest as ProducersOfTopic
@@ -36,6 +39,7 @@ from raftkafka.protocol.messages.write_share_group_state import (
 )
 from raftkafka.protocol.registry import APIS
 from raftkafka.storage.record_batch import build_batch
+from tests.broker.fuzzing_client import FuzzingClient
 from tests.broker.one_node import OneNode
 from tests.broker.records import record
 
@@ -172,6 +176,23 @@ def test_every_handler_module_names_its_api() -> None:
     for key, name in {**SUPPORTED_APIS, **CUSTOM_APIS}.items():
         module = importlib.import_module(f"raftkafka.broker.handlers.{name}")
         assert re.search(rf"\b{APIS[key].name} \({key}\b", module.__doc__ or ""), name
+
+
+def test_default_error_response_has_the_error_for_each_requested_partition() -> None:
+    request = DescribeProducersRequest(topics=[ProducersOfTopic(name="t", partition_indexes=[3, 1])])
+    error = ApiError(ErrorCode.TOPIC_AUTHORIZATION_FAILED, "denied")
+    (topic,) = handler(ApiKey.DESCRIBE_PRODUCERS).error_response(request, error, 0).topics
+    results = [(topic.name, each.partition_index, each.error_code, each.error_message) for each in topic.partitions]
+    assert results == [("t", 3, error.code, "denied"), ("t", 1, error.code, "denied")]
+
+
+@pytest.mark.parametrize("api_key", sorted({*SUPPORTED_APIS, *CUSTOM_APIS} - {ApiKey.PRODUCE, ApiKey.FETCH}))
+def test_every_api_can_build_an_error_response(api_key: int) -> None:
+    api, client = APIS[api_key], FuzzingClient(random.Random(api_key), name="g", topic_ids=[NO_TOPIC_ID])
+    for version in range(api.min_version, api.max_version + 1):
+        response = handler(api_key).error_response(client.request(api.request, version), ApiError(ErrorCode.INVALID_REQUEST), version)
+        assert isinstance(response, api.response)
+        write_message(response, version)
 
 
 def test_write_share_state_rejects_unknown_delivery_state(node: OneNode) -> None:

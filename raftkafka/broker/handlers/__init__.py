@@ -1,7 +1,7 @@
 """The request handlers, one module per API, named after its `ApiKey`. The five share state APIs share one module.
 
 Each module has a function `handle` that handles a request. It also has a function `error_response` that builds an error response, unless
-the response needs only its top-level error fields. Its docstring lists the supported versions, the behaviour, and anything that is not
+`responder.default_error_response` builds the right one. Its docstring lists the supported versions, the behaviour, and anything that is not
 implemented.
 
 Read `responder.py` first, then `produce.py`, `fetch.py` and `metadata.py`. Most other handlers only pass the request to a coordinator or to
@@ -19,8 +19,7 @@ from typing import Any
 
 import attrs
 
-from raftkafka.base.errors import ApiError
-from raftkafka.broker.handlers.responder import ErrorResponseBuilder, Respond
+from raftkafka.broker.handlers.responder import ErrorResponseBuilder, Respond, default_error_response
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.protocol.api_keys import ApiKey
@@ -51,13 +50,5 @@ class Handler:
 def handler(api_key: int) -> Handler:
     """Returns the handler of a supported API, and imports its module if necessary."""
     module = importlib.import_module(f"{__name__}.{SUPPORTED_APIS.get(api_key) or CUSTOM_APIS[api_key]}")
-    error_response = getattr(module, "error_response", functools.partial(_top_level_error, APIS[api_key].response))
+    error_response = getattr(module, "error_response", functools.partial(default_error_response, APIS[api_key].response))
     return Handler(module.handle, error_response)
-
-
-def _top_level_error(response_class: type[Any], request: Any, error: ApiError, version: int) -> Any:
-    """Builds a response with the error's code, and with its message if the API has a field for one."""
-    response = response_class(error_code=error.code)
-    if hasattr(response, "error_message"):
-        response.error_message = error.message or None
-    return response

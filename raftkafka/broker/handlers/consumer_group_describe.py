@@ -5,27 +5,14 @@
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.consumer_group_heartbeat import require_consumer_groups
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.messages.consumer_group_describe import (
-    ConsumerGroupDescribeRequest,
-    ConsumerGroupDescribeResponse,
-    DescribedGroup,
-)
+from raftkafka.protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 
 
 def handle(services: Services, request: ConsumerGroupDescribeRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     require_consumer_groups(services)
     services.groups.consumer_group_describe(request, context, respond)
-
-
-def error_response(request: ConsumerGroupDescribeRequest, error: ApiError, version: int) -> ConsumerGroupDescribeResponse:
-    """Builds a response with this error for every group."""
-    groups = [
-        DescribedGroup(group_id=group_id, error_code=error.code, error_message=error.message or None) for group_id in request.group_ids
-    ]
-    return ConsumerGroupDescribeResponse(groups=groups)

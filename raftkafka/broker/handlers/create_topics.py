@@ -6,17 +6,6 @@
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError
 from raftkafka.broker.requests.forwarding import forward
-from raftkafka.protocol.messages.create_topics import CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse
 
 handle = forward
-
-
-def error_response(request: CreateTopicsRequest, error: ApiError, version: int) -> CreateTopicsResponse:
-    """Builds an error response."""
-    return CreateTopicsResponse(
-        topics=[
-            CreatableTopicResult(name=topic.name, error_code=error.code, error_message=error.message or None) for topic in request.topics
-        ]
-    )

@@ -25,19 +25,9 @@ def handle(services: Services, request: DescribeProducersRequest, context: Reque
             try:
                 partitions.append(PartitionResponse(partition_index=index, active_producers=_producers(services, topic.name, index)))
             except ApiError as error:
-                partitions.append(_error_result(index, error))
+                partitions.append(PartitionResponse(partition_index=index, error_code=error.code, error_message=error.message or None))
         topics.append(TopicResponse(name=topic.name, partitions=partitions))
     respond(DescribeProducersResponse(topics=topics))
-
-
-def error_response(request: DescribeProducersRequest, error: ApiError, version: int) -> DescribeProducersResponse:
-    """Builds a response with this error for every partition."""
-    return DescribeProducersResponse(
-        topics=[
-            TopicResponse(name=topic.name, partitions=[_error_result(index, error) for index in topic.partition_indexes])
-            for topic in request.topics
-        ]
-    )
 
 
 def _producers(services: Services, name: str, index: int) -> list[ProducerState]:
@@ -54,7 +44,3 @@ def _producers(services: Services, name: str, index: int) -> list[ProducerState]
         )
         for producer in services.replicas.describe_producers(services.partition_key(name, index))
     ]
-
-
-def _error_result(index: int, error: ApiError) -> PartitionResponse:
-    return PartitionResponse(partition_index=index, error_code=error.code, error_message=error.message or None)

@@ -2,29 +2,14 @@
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.handlers.share_group_heartbeat import require_share_groups
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.messages.describe_share_group_offsets import (
-    DescribeShareGroupOffsetsRequest,
-    DescribeShareGroupOffsetsResponse,
-    DescribeShareGroupOffsetsResponseGroup,
-)
+from raftkafka.protocol.messages.describe_share_group_offsets import DescribeShareGroupOffsetsRequest
 
 
 def handle(services: Services, request: DescribeShareGroupOffsetsRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     require_share_groups(services)
     services.groups.describe_share_group_offsets(request, context, respond)
-
-
-def error_response(request: DescribeShareGroupOffsetsRequest, error: ApiError, version: int) -> DescribeShareGroupOffsetsResponse:
-    """Builds a response with this error for every group."""
-    return DescribeShareGroupOffsetsResponse(
-        groups=[
-            DescribeShareGroupOffsetsResponseGroup(group_id=group.group_id, error_code=error.code, error_message=error.message or None)
-            for group in request.groups
-        ]
-    )

@@ -55,13 +55,6 @@ def handle(services: Services, request: DescribeTopicPartitionsRequest, context:
     respond(response)
 
 
-def error_response(request: DescribeTopicPartitionsRequest, error: ApiError, version: int) -> DescribeTopicPartitionsResponse:
-    """Builds a response with this error for every topic."""
-    return DescribeTopicPartitionsResponse(
-        topics=[DescribeTopicPartitionsResponseTopic(error_code=error.code, name=topic.name) for topic in request.topics]
-    )
-
-
 def _describable_topics(services: Services, context: RequestContext) -> list[str]:
     """Returns the topics that the client may DESCRIBE. They are filtered before paging, because the cursor could reveal another topic."""
     client = client_of(services, context)

@@ -2,23 +2,12 @@
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.messages.describe_transactions import (
-    DescribeTransactionsRequest,
-    DescribeTransactionsResponse,
-    TransactionState,
-)
+from raftkafka.protocol.messages.describe_transactions import DescribeTransactionsRequest
 
 
 def handle(services: Services, request: DescribeTransactionsRequest, context: RequestContext, respond: Respond) -> None:
     """Responds with a result for each id. An id that another broker coordinates gets NOT_COORDINATOR."""
     services.transactions.describe(request, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
-
-
-def error_response(request: DescribeTransactionsRequest, error: ApiError, version: int) -> DescribeTransactionsResponse:
-    """Builds a response with this error for every transactional id."""
-    states = [TransactionState(transactional_id=each, error_code=error.code) for each in request.transactional_ids]
-    return DescribeTransactionsResponse(transaction_states=states)

@@ -55,22 +55,6 @@ def handle(services: Services, request: ListOffsetsRequest, context: RequestCont
     respond(ListOffsetsResponse(topics=topics))
 
 
-def error_response(request: ListOffsetsRequest, error: ApiError, version: int) -> ListOffsetsResponse:
-    """Builds a response with this error for every partition."""
-    return ListOffsetsResponse(
-        topics=[
-            ListOffsetsTopicResponse(
-                name=topic.name,
-                partitions=[
-                    ListOffsetsPartitionResponse(partition_index=partition.partition_index, error_code=error.code)
-                    for partition in topic.partitions
-                ],
-            )
-            for topic in request.topics
-        ]
-    )
-
-
 def _code_in(version: int, code: ErrorCode) -> ErrorCode:
     if code == ErrorCode.OFFSET_NOT_AVAILABLE and version < FIRST_WITH_OFFSET_NOT_AVAILABLE:
         return ErrorCode.LEADER_NOT_AVAILABLE

@@ -5,35 +5,12 @@
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.messages.offset_commit import (
-    OffsetCommitRequest,
-    OffsetCommitResponse,
-    OffsetCommitResponsePartition,
-    OffsetCommitResponseTopic,
-)
+from raftkafka.protocol.messages.offset_commit import OffsetCommitRequest
 
 
 def handle(services: Services, request: OffsetCommitRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     services.groups.offset_commit(request, context, respond)
-
-
-def error_response(request: OffsetCommitRequest, error: ApiError, version: int) -> OffsetCommitResponse:
-    """Builds an error response."""
-    return OffsetCommitResponse(
-        topics=[
-            OffsetCommitResponseTopic(
-                name=topic.name,
-                topic_id=topic.topic_id,
-                partitions=[
-                    OffsetCommitResponsePartition(partition_index=partition.partition_index, error_code=error.code)
-                    for partition in topic.partitions
-                ],
-            )
-            for topic in request.topics
-        ]
-    )

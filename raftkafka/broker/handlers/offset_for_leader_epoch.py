@@ -32,19 +32,6 @@ def handle(services: Services, request: OffsetForLeaderEpochRequest, context: Re
     respond(OffsetForLeaderEpochResponse(topics=topics))
 
 
-def error_response(request: OffsetForLeaderEpochRequest, error: ApiError, version: int) -> OffsetForLeaderEpochResponse:
-    """Builds a response with this error for every partition."""
-    return OffsetForLeaderEpochResponse(
-        topics=[
-            OffsetForLeaderTopicResult(
-                topic=topic.topic,
-                partitions=[EpochEndOffset(partition=p.partition, error_code=error.code) for p in topic.partitions],
-            )
-            for topic in request.topics
-        ]
-    )
-
-
 def _lookup(services: Services, name: str, requested: OffsetForLeaderPartition) -> EpochEndOffset:
     key = services.partition_key(name, requested.partition)
     epoch, end_offset = services.replicas.offset_for_leader_epoch(

@@ -20,12 +20,15 @@ from raftkafka.base.failures import Failures
 from raftkafka.broker.metrics.request_counts import RequestCounts, rounded
 from raftkafka.broker.network.connection import Connection, ResponseSlot
 from raftkafka.protocol.framing import RequestHeader, encode_response
-from raftkafka.protocol.schema import field_specs
+from raftkafka.protocol.schema import Array, field_specs
 
 ErrorResponseBuilder = Callable[[Any, ApiError, int], Any]
 """Builds an error response from the request, the error and the API version."""
 
 P = ParamSpec("P")
+
+_ID_FIELDS = ("name", "topic", "topic_id", "partition", "partition_index", "group_id", "transactional_id", "producer_id")
+"""The fields that tell a client to which item of its request a result belongs."""
 
 
 @attrs.define(eq=False, repr=False, kw_only=True)
@@ -97,6 +100,44 @@ class Respond:
         self._counts.count_errors(self._header.api_key, response)
         self.slot.complete([encoded])
         self._schedule_flush(self.slot.connection)
+
+
+def default_error_response(response_class: type[Any], request: Any, error: ApiError, version: int) -> Any:
+    """Builds a response that has the error at the outermost level with an error code, and the message too if that level has a field for it.
+
+    The levels above it repeat the items of the request, such as its topics and their partitions. In both messages, these items are the
+    first list of their level.
+    """
+    response = response_class()
+    _set_error(response, request, error)
+    return response
+
+
+def _set_error(result: Any, requested: Any, error: ApiError) -> None:
+    if hasattr(result, "error_code"):
+        result.error_code = error.code
+        if hasattr(result, "error_message"):
+            result.error_message = error.message or None
+        return
+    items_field, _ = _first_list(requested)
+    results_field, result_class = _first_list(result)
+    for item in getattr(requested, items_field):
+        item_result = _result_for(item, result_class)
+        _set_error(item_result, item, error)
+        getattr(result, results_field).append(item_result)
+
+
+def _first_list(message: Any) -> tuple[str, Any]:
+    """Returns the name of the first list field of a message, and the type of its elements."""
+    return next((name, spec.wire_type.element) for name, spec in field_specs(type(message)).items() if isinstance(spec.wire_type, Array))
+
+
+def _result_for(item: Any, result_class: type[Any]) -> Any:
+    """Returns a result that only identifies an item of a request. The item is a message, or is itself an id."""
+    id_fields = [name for name in field_specs(result_class) if name in _ID_FIELDS]
+    if isinstance(item, str | int):
+        return result_class(**{id_fields[0]: item})
+    return result_class(**{name: getattr(item, name) for name in id_fields if hasattr(item, name)})
 
 
 def _contains_error(message: Any, code: ErrorCode, version: int) -> bool:

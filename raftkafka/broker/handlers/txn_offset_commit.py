@@ -8,35 +8,12 @@
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.protocol.messages.txn_offset_commit import (
-    TxnOffsetCommitRequest,
-    TxnOffsetCommitResponse,
-    TxnOffsetCommitResponsePartition,
-    TxnOffsetCommitResponseTopic,
-)
+from raftkafka.protocol.messages.txn_offset_commit import TxnOffsetCommitRequest
 
 
 def handle(services: Services, request: TxnOffsetCommitRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     services.groups.txn_offset_commit(request, context, respond)
-
-
-def error_response(request: TxnOffsetCommitRequest, error: ApiError, version: int) -> TxnOffsetCommitResponse:
-    """Builds a response with this error for every partition."""
-    return TxnOffsetCommitResponse(
-        topics=[
-            TxnOffsetCommitResponseTopic(
-                name=topic.name,
-                topic_id=topic.topic_id,
-                partitions=[
-                    TxnOffsetCommitResponsePartition(partition_index=partition.partition_index, error_code=error.code)
-                    for partition in topic.partitions
-                ],
-            )
-            for topic in request.topics
-        ]
-    )

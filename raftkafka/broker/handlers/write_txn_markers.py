@@ -8,19 +8,12 @@
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError
 from raftkafka.broker.coordinators.marker_writes import write_markers
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.coordinator.timers import Instant
-from raftkafka.protocol.messages.write_txn_markers import (
-    WritableTxnMarkerPartitionResult,
-    WritableTxnMarkerResult,
-    WritableTxnMarkerTopicResult,
-    WriteTxnMarkersRequest,
-    WriteTxnMarkersResponse,
-)
+from raftkafka.protocol.messages.write_txn_markers import WriteTxnMarkersRequest
 
 
 def handle(services: Services, request: WriteTxnMarkersRequest, context: RequestContext, respond: Respond) -> None:
@@ -33,25 +26,3 @@ def handle(services: Services, request: WriteTxnMarkersRequest, context: Request
     path. A marker without a stamp (from a tool or from release 0.4.0) is fenced only by its producer epoch and its coordinator epoch.
     """
     write_markers(services, request, respond, instant=Instant(context.now_ms, context.wall_ms))
-
-
-def error_response(request: WriteTxnMarkersRequest, error: ApiError, version: int) -> WriteTxnMarkersResponse:
-    """Builds a response with this error for every partition."""
-    return WriteTxnMarkersResponse(
-        markers=[
-            WritableTxnMarkerResult(
-                producer_id=marker.producer_id,
-                topics=[
-                    WritableTxnMarkerTopicResult(
-                        name=topic.name,
-                        partitions=[
-                            WritableTxnMarkerPartitionResult(partition_index=index, error_code=error.code)
-                            for index in topic.partition_indexes
-                        ],
-                    )
-                    for topic in marker.topics
-                ],
-            )
-            for marker in request.markers
-        ]
-    )

@@ -61,7 +61,7 @@ def create_topics(
     `done` gets the errors by topic name, as a coordinator's client should see them. A topic that already exists is not an error.
     With `requested_by`, the controller applies the ACLs and the mutation quota of that request's client, as in Apache Kafka.
     """
-    request = CreateTopicsRequest(topics=[_creatable(services, name) for name in names], timeout_ms=TIMEOUT_MS)
+    request = CreateTopicsRequest(topics=[_creatable(services.config, name) for name in names], timeout_ms=TIMEOUT_MS)
     forward = Forward(
         api_key=ApiKey.CREATE_TOPICS,
         api_version=CREATE_TOPICS_VERSION,
@@ -100,55 +100,45 @@ def _replication_factor(config: BrokerConfig, key: str, factor: int) -> int:
     return config.offsets_topic_replication_factor if is_given_for_groups and key not in config.static else factor
 
 
-def _creatable_share_state(config: BrokerConfig) -> CreatableTopic:
-    return CreatableTopic(
-        name=SHARE_STATE_TOPIC,
-        num_partitions=config.share_coordinator_state_topic_num_partitions,
-        replication_factor=_replication_factor(
+def _creatable(config: BrokerConfig, name: str) -> CreatableTopic:
+    configs: dict[str, str | int]
+    if name == OFFSETS_TOPIC:
+        partition_count = config.offsets_topic_num_partitions
+        factor = config.offsets_topic_replication_factor
+        configs = {
+            "cleanup.policy": "compact",
+            "compression.type": "producer",
+            "segment.bytes": config.offsets_topic_segment_bytes,
+        }
+    elif name == TRANSACTIONS_TOPIC:
+        partition_count = config.transaction_state_log_num_partitions
+        factor = _replication_factor(config, "transaction.state.log.replication.factor", config.transaction_state_log_replication_factor)
+        configs = {
+            "cleanup.policy": "compact",
+            "compression.type": "uncompressed",
+            "min.insync.replicas": config.transaction_state_log_min_isr,
+            "segment.bytes": config.transaction_state_log_segment_bytes,
+            "unclean.leader.election.enable": "false",
+        }
+    elif name == SHARE_STATE_TOPIC:
+        partition_count = config.share_coordinator_state_topic_num_partitions
+        factor = _replication_factor(
             config, "share.coordinator.state.topic.replication.factor", config.share_coordinator_state_topic_replication_factor
-        ),
-        configs=[
-            CreatableTopicConfig(name="cleanup.policy", value="compact"),
-            CreatableTopicConfig(name="min.insync.replicas", value=str(config.share_coordinator_state_topic_min_isr)),
-            CreatableTopicConfig(name="segment.bytes", value=str(config.share_coordinator_state_topic_segment_bytes)),
-            CreatableTopicConfig(name="unclean.leader.election.enable", value="false"),
-        ],
-    )
-
-
-def _creatable(services: TopicCreationServices, name: str) -> CreatableTopic:
-    config = services.config
-    if name == TRANSACTIONS_TOPIC:
-        return CreatableTopic(
-            name=name,
-            num_partitions=config.transaction_state_log_num_partitions,
-            replication_factor=_replication_factor(
-                config, "transaction.state.log.replication.factor", config.transaction_state_log_replication_factor
-            ),
-            configs=[
-                CreatableTopicConfig(name="cleanup.policy", value="compact"),
-                CreatableTopicConfig(name="compression.type", value="uncompressed"),
-                CreatableTopicConfig(name="min.insync.replicas", value=str(config.transaction_state_log_min_isr)),
-                CreatableTopicConfig(name="segment.bytes", value=str(config.transaction_state_log_segment_bytes)),
-                CreatableTopicConfig(name="unclean.leader.election.enable", value="false"),
-            ],
         )
-    if name == SHARE_STATE_TOPIC:
-        return _creatable_share_state(config)
-    if name != OFFSETS_TOPIC:
+        configs = {
+            "cleanup.policy": "compact",
+            "min.insync.replicas": config.share_coordinator_state_topic_min_isr,
+            "segment.bytes": config.share_coordinator_state_topic_segment_bytes,
+            "unclean.leader.election.enable": "false",
+        }
+    else:
         # As in Apache Kafka, a default that this broker sets wins over the controller's.
-        return CreatableTopic(
-            name=name,
-            num_partitions=config.num_partitions if "num.partitions" in config.static else -1,
-            replication_factor=config.default_replication_factor if "default.replication.factor" in config.static else -1,
-        )
+        partition_count = config.num_partitions if "num.partitions" in config.static else -1
+        factor = config.default_replication_factor if "default.replication.factor" in config.static else -1
+        configs = {}
     return CreatableTopic(
         name=name,
-        num_partitions=config.offsets_topic_num_partitions,
-        replication_factor=config.offsets_topic_replication_factor,
-        configs=[
-            CreatableTopicConfig(name="cleanup.policy", value="compact"),
-            CreatableTopicConfig(name="compression.type", value="producer"),
-            CreatableTopicConfig(name="segment.bytes", value=str(config.offsets_topic_segment_bytes)),
-        ],
+        num_partitions=partition_count,
+        replication_factor=factor,
+        configs=[CreatableTopicConfig(name=key, value=str(value)) for key, value in configs.items()],
     )

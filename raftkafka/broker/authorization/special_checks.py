@@ -75,15 +75,9 @@ def find_coordinator(incoming: AuthorizationRequest) -> AuthorizationResult:
 
 
 def create_topics(incoming: AuthorizationRequest) -> AuthorizationResult:
-    client = incoming.client
-    if client.may_on_cluster(Operation.CREATE):
+    if incoming.client.may_on_cluster(Operation.CREATE):
         return AuthorizationResult(incoming.request)
-    return split(
-        incoming.request,
-        "topics",
-        lambda topic: client.may(Operation.CREATE, AclResource.TOPIC, topic.name),
-        authorization_error(AclResource.TOPIC),
-    )
+    return _split_by_name(incoming, AclResource.TOPIC, Operation.CREATE, "topics")
 
 
 def delete_topics(incoming: AuthorizationRequest) -> AuthorizationResult:
@@ -110,12 +104,7 @@ def add_partitions_to_txn(incoming: AuthorizationRequest) -> AuthorizationResult
         return require_on_cluster(Operation.CLUSTER_ACTION)(incoming)
     if not client.may(Operation.WRITE, AclResource.TRANSACTIONAL_ID, request.v3_and_below_transactional_id):
         raise authorization_error(AclResource.TRANSACTIONAL_ID)
-    outcome = split(
-        request,
-        "v3_and_below_topics",
-        lambda topic: client.may(Operation.WRITE, AclResource.TOPIC, topic.name),
-        authorization_error(AclResource.TOPIC),
-    )
+    outcome = _split_by_name(incoming, AclResource.TOPIC, Operation.WRITE, "v3_and_below_topics")
     if outcome.rejected and outcome.request is not None:
         outcome.rejected.append((outcome.request, ApiError(ErrorCode.OPERATION_NOT_ATTEMPTED)))
         outcome.request = None
@@ -151,13 +140,7 @@ def configs(operation: Operation) -> Any:
 
 def offset_delete_topics(incoming: AuthorizationRequest) -> AuthorizationResult:
     """Requires READ on each topic. The errors are built here because the handler's error response has no per-topic entries."""
-    client = incoming.client
-    outcome = split(
-        incoming.request,
-        "topics",
-        lambda topic: client.may(Operation.READ, AclResource.TOPIC, topic.name),
-        authorization_error(AclResource.TOPIC),
-    )
+    outcome = _split_by_name(incoming, AclResource.TOPIC, Operation.READ, "topics")
     rejected = [topic for part, _ in outcome.rejected for topic in part.topics]
     if not rejected:
         return outcome
@@ -199,13 +182,7 @@ def share_group_offsets(incoming: AuthorizationRequest) -> AuthorizationResult:
 
 def _offsets_of_groups(incoming: AuthorizationRequest, topic_error: Callable[[Any], Any]) -> AuthorizationResult:
     """Authorizes a request for the offsets of several groups. `topic_error` builds the result of a topic that is denied."""
-    client = incoming.client
-    outcome = split(
-        incoming.request,
-        "groups",
-        lambda group: client.may(Operation.DESCRIBE, AclResource.GROUP, group.group_id),
-        authorization_error(AclResource.GROUP),
-    )
+    outcome = _split_by_name(incoming, AclResource.GROUP, Operation.DESCRIBE, "groups", name_field="group_id")
     if outcome.request is None:
         return outcome
     denied_of: dict[str, list[Any]] = {}
@@ -220,6 +197,17 @@ def _offsets_of_groups(incoming: AuthorizationRequest, topic_error: Callable[[An
 
     outcome.request, outcome.finish = attrs.evolve(outcome.request, groups=groups), finish
     return outcome
+
+
+def _split_by_name(
+    incoming: AuthorizationRequest, resource_type: AclResource, operation: Operation, field: str, *, name_field: str = "name"
+) -> AuthorizationResult:
+    """Like `require_each`, for items that always have a name. An empty name is checked like any other."""
+
+    def may(item: Any) -> bool:
+        return incoming.client.may(operation, resource_type, getattr(item, name_field))
+
+    return split(incoming.request, field, may, authorization_error(resource_type))
 
 
 def _denied_offsets(topic_type: Any, partition_type: Any, topic: Any) -> Any:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from raftkafka.broker.handlers.support_table import support_rows, support_table
+from raftkafka.broker.handlers.support_table import missing_part, support_table
+from raftkafka.protocol.api_keys import ApiKey
 
 PAGE = Path(__file__).parents[2] / "docs" / "reference" / "protocol.md"
 
@@ -14,6 +15,5 @@ def test_the_page_shows_the_generated_support_table() -> None:
 
 
 def test_every_missing_part_is_named_in_the_table() -> None:
-    missing = {row.name: row.missing for row in support_rows()}
-    assert "metadata log" in missing["Fetch"]
-    assert missing["ListGroups"] == ""
+    assert "metadata log" in missing_part(ApiKey.FETCH)
+    assert missing_part(ApiKey.LIST_GROUPS) == ""

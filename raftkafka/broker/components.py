@@ -41,7 +41,7 @@ from raftkafka.broker.quorum.control_links import ControlLinks
 from raftkafka.broker.quorum.controller_channel import ControllerChannel
 from raftkafka.broker.quorum.controller_host import ControllerHost
 from raftkafka.broker.quorum.metadata_state import MetadataState
-from raftkafka.broker.quorum.voter_auto_join import AutoJoinSettings, VoterAutoJoin
+from raftkafka.broker.quorum.voter_auto_join import VoterAutoJoin
 from raftkafka.broker.quota.client_quotas import ClientQuotas
 from raftkafka.broker.quota.connection_limits import ConnectionLimits
 from raftkafka.broker.quota.mutation_quota import MutationQuota
@@ -277,7 +277,7 @@ def build_components(
         lifecycle=lifecycle,
         directories=_directories(base, channel, storage.logs, lifecycle) if lifecycle is not None else None,
         log_reporter=storage.log_reporter,
-        voter_auto_join=VoterAutoJoin(_auto_join_settings(config, meta), raft, channel, ports.emit) if config.is_controller else None,
+        voter_auto_join=_voter_auto_join(base, raft, channel) if config.is_controller else None,
         authenticator=_authenticator(config, services, rng, ports),
         scheduler=base.scheduler,
         stalls=base.stalls,
@@ -604,14 +604,15 @@ def _directories(base: _Base, channel: ControllerChannel, logs: LogManager, life
     )
 
 
-def _auto_join_settings(config: BrokerConfig, meta: MetaProperties) -> AutoJoinSettings:
-    endpoint = config.controller_endpoint
-    return AutoJoinSettings(
-        node_id=config.node_id,
-        directory_id=meta.directory_id,
-        cluster_id=meta.cluster_id,
+def _voter_auto_join(base: _Base, raft: RaftDriver, channel: ControllerChannel) -> VoterAutoJoin:
+    endpoint = base.config.controller_endpoint
+    return VoterAutoJoin(
+        raft=raft,
+        channel=channel,
+        emit=base.ports.emit,
+        cluster_id=base.meta.cluster_id,
         endpoints=((endpoint.name, endpoint.host, endpoint.port),) if endpoint is not None else (),
-        joins=config.controller_quorum_auto_join_enable,
+        joins=base.config.controller_quorum_auto_join_enable,
     )
 
 

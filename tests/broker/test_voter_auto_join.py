@@ -9,7 +9,7 @@ from raftkafka.base.ids import NodeId
 from raftkafka.base.never import NEVER_MS
 from raftkafka.broker.quorum.control_frames import ControlRequest, Forward, ForwardReply
 from raftkafka.broker.quorum.controller_channel import ControllerChannel
-from raftkafka.broker.quorum.voter_auto_join import RETRY_MS, AutoJoinSettings, VoterAutoJoin
+from raftkafka.broker.quorum.voter_auto_join import RETRY_MS, VoterAutoJoin
 from raftkafka.protocol.framing import read_message, write_message
 from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse
 from raftkafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest
@@ -49,8 +49,9 @@ class Controller:
         self.sent: list[tuple[int, Forward]] = []
         self.channel = ControllerChannel(send=self._send)
         self.channel.controller_changed(LEADER)
-        settings = AutoJoinSettings(node_id=OWN, directory_id=OWN_DIRECTORY, cluster_id="c", endpoints=HERE, joins=joins)
-        self.voter_auto_join = VoterAutoJoin(settings, self.raft, self.channel, lambda event: None)
+        self.voter_auto_join = VoterAutoJoin(
+            raft=self.raft, channel=self.channel, emit=lambda event: None, cluster_id="c", endpoints=HERE, joins=joins
+        )
 
     def _send(self, to: NodeId, correlation_id: int, request: ControlRequest) -> bool:
         assert isinstance(request, Forward)

@@ -20,7 +20,6 @@ from typing import Any
 import attrs
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.base.ids import NodeId
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.broker.quorum.control_frames import NODE, ControlReply, Forward, ForwardReply
@@ -52,32 +51,22 @@ _API: dict[type[_Request], tuple[int, int, str]] = {
 """The API key, version and event kind of each request."""
 
 
-@attrs.frozen(kw_only=True)
-class AutoJoinSettings:
-    """The identity and endpoints of this controller, and whether it joins the quorum automatically."""
-
-    node_id: NodeId
-    directory_id: bytes
-    cluster_id: str
-    endpoints: tuple[Endpoint, ...]
-    joins: bool
-
-
+@attrs.define(eq=False, repr=False, kw_only=True)
 class VoterAutoJoin:
     """Sends the voter changes that this controller needs. The node reports leader and voter changes, and calls `tick` at
     `next_deadline_ms`.
     """
 
-    def __init__(
-        self, settings: AutoJoinSettings, raft: RaftDriver, channel: ControllerChannel, emit: Callable[[ObservedEvent], None]
-    ) -> None:
-        self._settings = settings
-        self._raft = raft
-        self._channel = channel
-        self._emit = emit
-        self._in_flight = False
-        self._has_been_voter = False
-        self._due_ms = NEVER_MS
+    _raft: RaftDriver
+    _channel: ControllerChannel
+    _emit: Callable[[ObservedEvent], None]
+    _cluster_id: str
+    _endpoints: tuple[Endpoint, ...]
+    _joins: bool
+    """Whether this controller joins the quorum automatically."""
+    _in_flight: bool = False
+    _has_been_voter: bool = False
+    _due_ms: int = NEVER_MS
 
     def quorum_changed(self, now_ms: int) -> None:
         """Schedules a check because the leader or the voters have changed."""
@@ -101,12 +90,12 @@ class VoterAutoJoin:
             self._send(request, now_ms)
 
     def _may_need_change(self) -> bool:
-        state, settings = self._raft.state, self._settings
+        state = self._raft.state
         if not state.history.is_dynamic:
             return False
         if state.is_voter:
-            return not self._has_been_voter or not self._is_entry_current(state.voters[settings.node_id])
-        return settings.joins and not self._has_been_voter
+            return not self._has_been_voter or not self._is_entry_current(state.voters[state.node_id])
+        return self._joins and not self._has_been_voter
 
     def _is_up_to_date(self) -> bool:
         """Returns whether this node has all committed entries and no voter change is in progress."""
@@ -120,34 +109,32 @@ class VoterAutoJoin:
                 return False
 
     def _is_entry_current(self, voter: Voter) -> bool:
-        return voter.directory_id is not None and voter.endpoints == self._settings.endpoints
+        return voter.directory_id is not None and voter.endpoints == self._endpoints
 
     def _next_request(self) -> _Request | None:
-        state, settings = self._raft.state, self._settings
-        known = state.voters.get(settings.node_id)
+        state = self._raft.state
+        known = state.voters.get(state.node_id)
         if known is None or not state.is_voter:
-            if not settings.joins or self._has_been_voter:
+            if not self._joins or self._has_been_voter:
                 return None
             if known is not None and known.directory_id is not None:
-                return RemoveRaftVoterRequest(
-                    cluster_id=settings.cluster_id, voter_id=settings.node_id, voter_directory_id=known.directory_id
-                )
+                return RemoveRaftVoterRequest(cluster_id=self._cluster_id, voter_id=state.node_id, voter_directory_id=known.directory_id)
             return AddRaftVoterRequest(
-                cluster_id=settings.cluster_id,
+                cluster_id=self._cluster_id,
                 timeout_ms=CATCH_UP_TIMEOUT_MS,
-                voter_id=settings.node_id,
-                voter_directory_id=settings.directory_id,
-                listeners=[add_raft_voter.Listener(name=name, host=host, port=port) for name, host, port in settings.endpoints],
+                voter_id=state.node_id,
+                voter_directory_id=state.directory_id,
+                listeners=[add_raft_voter.Listener(name=name, host=host, port=port) for name, host, port in self._endpoints],
                 ack_when_committed=False,
             )
         if self._is_entry_current(known):
             return None
         return UpdateRaftVoterRequest(
-            cluster_id=settings.cluster_id,
+            cluster_id=self._cluster_id,
             current_leader_epoch=state.epoch,
-            voter_id=settings.node_id,
-            voter_directory_id=settings.directory_id,
-            listeners=[update_raft_voter.Listener(name=name, host=host, port=port) for name, host, port in settings.endpoints],
+            voter_id=state.node_id,
+            voter_directory_id=state.directory_id,
+            listeners=[update_raft_voter.Listener(name=name, host=host, port=port) for name, host, port in self._endpoints],
             k_raft_version_feature=KRaftVersionFeature(min_supported_version=0, max_supported_version=1),
         )
 

@@ -19,7 +19,7 @@ import ipaddress
 import re
 import socket
 import traceback
-from collections.abc import Awaitable, Callable, Container, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Container, Mapping, Sequence
 from http import HTTPStatus
 
 import attrs
@@ -118,31 +118,25 @@ class Exchange:
 Route = Callable[[Exchange], Awaitable[None]]
 
 
+@attrs.define(eq=False, repr=False, kw_only=True)
 class HttpServer:
     """Listens for connections, and passes each request to the route for its path. `/` lists the routes."""
 
-    def __init__(
-        self,
-        *,
-        address: HostPort,
-        routes: Mapping[str, Route],
-        log: ServerLog,
-        names: Iterable[str] = (),
-        password: str | None = None,
-        max_connections: int = 64,
-        inherited: socket.socket | None = None,
-    ) -> None:
-        """`names` are additional host names under which clients reach this node. `inherited` already listens on `address`."""
-        self.port = 0
-        """The port that the server listens on, or 0 while it is not listening."""
-        self.open_count = 0
-        self._address = address
-        self._names = frozenset(name.lower() for name in ("localhost", socket.gethostname(), address.host, *names) if name)
-        self._routes = routes
-        self._log = log
-        self._password = password
-        self._max_connections = max_connections
-        self._inherited = inherited
+    _address: HostPort
+    _routes: Mapping[str, Route]
+    _log: ServerLog
+    _names: Sequence[str] = ()
+    """Additional host names under which clients reach this node."""
+    _password: str | None = None
+    _max_connections: int = 64
+    _inherited: socket.socket | None = None
+    """A socket that already listens on the address."""
+    port: int = 0
+    """The port that the server listens on, or 0 while it is not listening."""
+    open_count: int = 0
+
+    def __attrs_post_init__(self) -> None:
+        self._names = [name.lower() for name in ("localhost", socket.gethostname(), self._address.host, *self._names) if name]
 
     async def run(self) -> None:
         """Serves until it is cancelled."""

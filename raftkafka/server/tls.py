@@ -17,7 +17,7 @@ import contextlib
 import os
 import socket
 import ssl
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
 from typing import Protocol
 
@@ -216,45 +216,34 @@ class SettingsOf(Protocol):
     def __call__(self, listener: str, dynamic: Mapping[str, str] | None = None, /) -> TlsSettings: ...
 
 
+@attrs.define(eq=False, repr=False, kw_only=True)
 class ListenerTls:
     """The TLS state of a node's listeners. Some of its settings can change at runtime."""
 
-    def __init__(
-        self,
-        *,
-        own: Iterable[str],
-        others: Iterable[str],
-        settings_of: SettingsOf,
-        listener_of: Callable[[LinkId], str],
-        log: ServerLog,
-        now_ms: Callable[[], int],
-        optional: Collection[str] = (),
-        between_nodes: Collection[str] = (),
-        dynamic_keys: Callable[[], Mapping[str, str]] = dict,
-        is_ready: Callable[[str], bool] = lambda listener: True,
-    ) -> None:
-        """Builds the TLS contexts. Raises `TlsError` if the settings of a listener are unusable.
+    _own: Collection[str]
+    """This node's TLS listeners."""
+    _others: Collection[str]
+    """The TLS listeners that this node only connects to."""
+    _settings_of: SettingsOf
+    _listener_of: Callable[[LinkId], str]
+    """Returns the listener that a link connects to."""
+    _log: ServerLog
+    _now_ms: Callable[[], int]
+    _optional: Collection[str] = ()
+    """The listeners on which either side may also use plaintext."""
+    _between_nodes: Collection[str] = ()
+    """The listeners that nodes use to connect to each other."""
+    _dynamic_keys: Callable[[], Mapping[str, str]] = dict
+    """Returns this broker's dynamic configs."""
+    _is_ready: Callable[[str], bool] = lambda listener: True
+    """Returns whether the dynamic configs are recent enough to serve a listener."""
+    _plain_next: set[LinkId] = attrs.field(factory=set)
+    """The links whose last handshake failed on an optional listener. Their next attempt uses plaintext."""
+    _contexts: Mapping[str, _Contexts] = attrs.field(init=False)
 
-        - `own` are this node's TLS listeners, and `others` are the TLS listeners that it only connects to.
-        - `listener_of` returns the listener that a link connects to.
-        - On the `optional` listeners, either side may also use plaintext.
-        - `between_nodes` are the listeners that nodes use to connect to each other.
-        - `dynamic_keys` returns this broker's dynamic configs, and `is_ready` says whether they are recent enough to serve a listener.
-        """
-        self._dynamic_keys = dynamic_keys
-        self._is_ready = is_ready
-        self._settings_of = settings_of
-        self._listener_of = listener_of
-        self._log = log
-        self._now_ms = now_ms
-        self._optional = optional
-        self._between_nodes = between_nodes
-        self._plain_next: set[LinkId] = set()
-        """The links whose last handshake failed on an optional listener. Their next attempt uses plaintext."""
-        self._contexts: Mapping[str, _Contexts] = {
-            **{name: _contexts(settings_of(name), serves=False) for name in others},
-            **{name: _contexts(settings_of(name), serves=True) for name in own},
-        }
+    def __attrs_post_init__(self) -> None:
+        """Builds the TLS contexts. Raises `TlsError` if the settings of a listener are unusable."""
+        self._contexts = {name: _contexts(self._settings_of(name), serves=name in self._own) for name in (*self._others, *self._own)}
 
     def check(self, dynamic: Mapping[str, str], changed: Collection[str]) -> None:
         """Raises `TlsError` if a listener could not use TLS with these dynamic configs. `changed` names the configs that are being set."""

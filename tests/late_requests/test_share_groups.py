@@ -151,7 +151,9 @@ def test_broker_sends_the_epochs_and_a_former_group_coordinator_sends_no_deletio
 ) -> None:
     components = coordinator.node.node.components
     sent: list[ShareStateRequest] = []
-    monkeypatch.setattr(components.peers, "send", lambda to, api, message, done, deadline_ms: sent.extend(requests_in(message).values()))
+    monkeypatch.setattr(
+        type(components.peers), "send", lambda self, to, api, message, done, deadline_ms: sent.extend(requests_in(message).values())
+    )
 
     def delete() -> None:
         components.services.share.send_state_requests(StateApi.DELETE, GROUP, {coordinator.key: ShareStateRequest()}, lambda *_: None)

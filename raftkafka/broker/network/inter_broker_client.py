@@ -53,27 +53,20 @@ class _Link:
     pending: dict[int, _Pending] = attrs.field(factory=dict)
 
 
+@attrs.define(eq=False, repr=False, kw_only=True)
 class InterBrokerClient:
     """The outbound links from this node to other brokers. `endpoint_of` returns a broker's address."""
 
-    def __init__(
-        self,
-        *,
-        node_id: NodeId,
-        incarnation_id: bytes,
-        endpoint_of: Callable[[NodeId], Endpoint | None],
-        emit: Callable[[NodeEffect], None],
-        failures: Failures,
-    ) -> None:
-        self._failures = failures
-        self._name = f"{CLIENT_PREFIX}{node_id}/{incarnation_id.hex()}/"
-        self._endpoint_of = endpoint_of
-        self._emit = emit
-        self._links: dict[NodeId, _Link] = {}
-        self._link_count = 0
-        self._next_correlation_id = 0
-        self._lost: deque[Done] = deque()
-        self._deadline_ms = NEVER_MS
+    _node_id: NodeId
+    _incarnation_id: bytes
+    _endpoint_of: Callable[[NodeId], Endpoint | None]
+    _emit: Callable[[NodeEffect], None]
+    _failures: Failures
+    _links: dict[NodeId, _Link] = attrs.field(factory=dict)
+    _link_count: int = 0
+    _next_correlation_id: int = 0
+    _lost: deque[Done] = attrs.field(factory=deque)
+    _deadline_ms: int = NEVER_MS
 
     def owns(self, link_id: LinkId) -> bool:
         """Returns whether a link belongs to this component."""
@@ -87,7 +80,8 @@ class InterBrokerClient:
             return
         self._next_correlation_id = (self._next_correlation_id + 1) & 0x7FFFFFFF
         version = APIS[api_key].max_version
-        frame = encode_request(api_key, version, self._next_correlation_id, f"{self._name}{link.number}", message)
+        client_id = f"{CLIENT_PREFIX}{self._node_id}/{self._incarnation_id.hex()}/{link.number}"
+        frame = encode_request(api_key, version, self._next_correlation_id, client_id, message)
         link.pending[self._next_correlation_id] = _Pending(api_key, version, done, deadline_ms)
         self._deadline_ms = min(self._deadline_ms, deadline_ms)
         if link.open:

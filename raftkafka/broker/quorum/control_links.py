@@ -79,50 +79,38 @@ class Received:
     """The Raft epoch in which a request was sent, or `NO_EPOCH`."""
 
 
+@attrs.define(eq=False, repr=False, kw_only=True)
 class ControlLinks:
     """The node's connections to its peers. When a peer restarts, `restarted` is called with the incarnation id of its old process."""
 
-    def __init__(
-        self,
-        *,
-        hello: Hello,
-        peers: Mapping[NodeId, tuple[str, int]],
-        contacts: Sequence[tuple[str, int]] = (),
-        learned: Callable[[NodeId], None] = lambda node_id: None,
-        emit: Callable[[NodeEffect], None],
-        schedule_flush: Callable[[Connection], None],
-        restarted: Callable[[NodeId, bytes], None],
-        unreachable: Callable[[NodeId], None],
-        connected: Callable[[NodeId], None] = lambda node_id: None,
-        redial_backoff_ms: int = REDIAL_BACKOFF_MS,
-        admits: Callable[[Connection], bool] = lambda connection: True,
-    ) -> None:
-        """`admits` returns whether a connection's principal may act as a node. The cluster id proves nothing, because
-        clients know it too.
-        """
-        self._hello = hello
-        self._admits = admits
-        self._emit = emit
-        self._schedule_flush = schedule_flush
-        self._restarted = restarted
-        self._unreachable = unreachable
-        self._connected = connected
-        self._learned = learned
-        self._links: dict[NodeId, _Link] = {}
-        self._by_link_id: dict[LinkId, NodeId] = {}
-        for node_id, (host, port) in sorted(peers.items()):
+    _hello: Hello
+    _peers: Mapping[NodeId, tuple[str, int]]
+    _contact_addresses: Sequence[tuple[str, int]] = attrs.field(default=(), alias="contacts")
+    _learned: Callable[[NodeId], None] = lambda node_id: None
+    _emit: Callable[[NodeEffect], None]
+    _schedule_flush: Callable[[Connection], None]
+    _restarted: Callable[[NodeId, bytes], None]
+    _unreachable: Callable[[NodeId], None]
+    _connected: Callable[[NodeId], None] = lambda node_id: None
+    _redial_backoff_ms: int = REDIAL_BACKOFF_MS
+    _admits: Callable[[Connection], bool] = lambda connection: True
+    """Returns whether a connection's principal may act as a node. The cluster id proves nothing, because clients know it too."""
+    _links: dict[NodeId, _Link] = attrs.field(factory=dict)
+    _by_link_id: dict[LinkId, NodeId] = attrs.field(factory=dict)
+    _contacts: dict[LinkId, _Link] = attrs.field(init=False, factory=dict)
+    _inbound: dict[Connection, Hello] = attrs.field(factory=dict)
+    _connection_of: dict[NodeId, Connection] = attrs.field(factory=dict)
+    _incarnations: dict[NodeId, bytes] = attrs.field(factory=dict)
+    _newest_connection_numbers: dict[NodeId, int] = attrs.field(factory=dict)
+    _probing: dict[NodeId, None] = attrs.field(factory=dict)
+    _redial_ms: int = NEVER_MS
+
+    def __attrs_post_init__(self) -> None:
+        for node_id, (host, port) in sorted(self._peers.items()):
             self._add(node_id, host, port)
-        self._contacts: dict[LinkId, _Link] = {
-            LinkId(f"{CONTACT_PREFIX}{number}"): _Link(LinkId(f"{CONTACT_PREFIX}{number}"), host, port)
-            for number, (host, port) in enumerate(contacts)
-        }
-        self._inbound: dict[Connection, Hello] = {}
-        self._connection_of: dict[NodeId, Connection] = {}
-        self._incarnations: dict[NodeId, bytes] = {}
-        self._newest_connection_numbers: dict[NodeId, int] = {}
-        self._probing: dict[NodeId, None] = {}
-        self._redial_backoff_ms = redial_backoff_ms
-        self._redial_ms = NEVER_MS
+        for number, (host, port) in enumerate(self._contact_addresses):
+            link_id = LinkId(f"{CONTACT_PREFIX}{number}")
+            self._contacts[link_id] = _Link(link_id, host, port)
 
     @property
     def incarnation_id(self) -> bytes:

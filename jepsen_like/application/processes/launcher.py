@@ -7,12 +7,10 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from jepsen_like.application.processes.command import Command
-from jepsen_like.application.processes.command_control import CommandControl
 from jepsen_like.application.processes.container import Container
 from jepsen_like.application.processes.control import Control, ControlCommands
 from jepsen_like.application.processes.environment import Environment, Role
 from jepsen_like.application.processes.setup_keeper import SetupKeeper
-from jepsen_like.application.processes.signal_control import SignalControl
 from jepsen_like.application.settings import Application
 from jepsen_like.application.thresholds import CONTROL_TIMEOUT_S, SETUP_TIMEOUT_S
 
@@ -79,10 +77,26 @@ class Launcher:
     def control(self, instance: int) -> Control:
         """Starts an instance."""
         role = Role(bootstrap=self._bootstrap[instance], instance=instance, is_instance=True)
-        if self._application.controls.are_signals:
-            # The command keeps its braces, because it may be a program's text, such as print(f"{port}").
-            return SignalControl(self._start_for(role, self._application.command, self.log_name(instance)))
-        return self._control_by_commands(role)
+
+        def expand(text: str | None) -> str | None:
+            return None if text is None else self._environment.expand_in_command(text, role)
+
+        def start_control_command(text: str, *, guard_stdin: int | None = None) -> Command:
+            return self._start_for(role, text, _CONTROL_LOG, guard_stdin=guard_stdin)
+
+        own = self._application.controls.commands
+        commands = ControlCommands(kill=expand(own.kill), stop=expand(own.stop), pause=expand(own.pause), resume=expand(own.resume))
+        run_command = self._application.command
+        # With signals, the command keeps its braces, because it may be a program's text, such as print(f"{port}").
+        if not self._application.controls.are_signals:
+            run_command = self._environment.expand_in_command(run_command, role)
+        remove = None
+        if (container := self._container_of(role)) is not None:
+            commands = container.commands(commands)
+            run_command = container.attached(run_command)
+            remove = self._remove_command(container, role)
+        command = self._start_for(role, run_command, self.log_name(role.instance))
+        return Control(command, commands, instance=role.instance, start=start_control_command, remove=remove)
 
     def set_up(self) -> str | None:
         """Runs `--setup`, if there is one. Returns None, or says how it failed. What it leaves running stays until `tear_down`."""
@@ -116,24 +130,6 @@ class Launcher:
     def log_name(self, instance: int) -> str:
         """Returns the name of the file that has an instance's output."""
         return "application.log" if instance == 1 else f"application-{instance}.log"
-
-    def _control_by_commands(self, role: Role) -> CommandControl:
-        def expand(text: str | None) -> str | None:
-            return None if text is None else self._environment.expand_in_command(text, role)
-
-        def start_control_command(text: str, *, guard_stdin: int | None = None) -> Command:
-            return self._start_for(role, text, _CONTROL_LOG, guard_stdin=guard_stdin)
-
-        own = self._application.controls.commands
-        commands = ControlCommands(kill=expand(own.kill), stop=expand(own.stop), pause=expand(own.pause), resume=expand(own.resume))
-        run_command = self._environment.expand_in_command(self._application.command, role)
-        remove = None
-        if (container := self._container_of(role)) is not None:
-            commands = container.commands(commands)
-            run_command = container.attached(run_command)
-            remove = self._remove_command(container, role)
-        command = self._start_for(role, run_command, self.log_name(role.instance))
-        return CommandControl(command, commands, instance=role.instance, start=start_control_command, remove=remove)
 
     def _container_of(self, role: Role) -> Container | None:
         controls = self._application.controls

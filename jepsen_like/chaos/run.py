@@ -24,8 +24,8 @@ from pathlib import Path
 import attrs
 
 from jepsen_like.chaos.busy_loops import busy_loops
+from jepsen_like.chaos.clients.keys import TOPIC
 from jepsen_like.chaos.clients.load import ClientFailed, Load
-from jepsen_like.chaos.clients.session import TOPIC
 from jepsen_like.chaos.clients.share_worker import RECORD_LOCK_MS
 from jepsen_like.chaos.clients.steady import history_options, record_counts
 from jepsen_like.chaos.clients.worker import Consumers, Target

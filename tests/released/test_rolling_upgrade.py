@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from jepsen_like.chaos.clients.keys import TOPIC
 from jepsen_like.chaos.clients.load import Load as ChaosLoad
-from jepsen_like.chaos.clients.session import TOPIC
 from jepsen_like.chaos.clients.steady import history_options
 from jepsen_like.chaos.clients.worker import Target, WorkloadSettings
 from jepsen_like.chaos.reaper import Reaper

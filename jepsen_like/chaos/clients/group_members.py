@@ -20,15 +20,7 @@ class ClassicMember(Worker):
     def run(self) -> None:
         context = self._context
         group = f"{context.topic}-{self.protocol}"
-        session = Session(
-            process=next(context.numbers.processes),
-            client=context.client,
-            topic=context.topic,
-            group=group,
-            protocol=self.protocol,
-            recording=context.recording,
-            tuning=context.settings.tuning,
-        )
+        session = Session(context, group=group, protocol=self.protocol, tuning=context.settings.tuning)
         try:
             record_join(context.recording, session.process, group, context.settings.keys)
             session.subscribe(context.settings.keys)

@@ -15,7 +15,7 @@ from typing import Any
 
 import trio
 
-from jepsen_like.chaos.clients.session import key_of
+from jepsen_like.chaos.clients.keys import key_of
 from jepsen_like.chaos.clients.worker import WorkerContext
 from jepsen_like.history import OpType
 from raftkafka.base.errors import ErrorCode, PeerError

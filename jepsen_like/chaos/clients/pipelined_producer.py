@@ -15,7 +15,8 @@ from typing import Any
 import attrs
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
-from jepsen_like.chaos.clients.session import SILENT, partition_of
+from jepsen_like.chaos.clients.keys import partition_of
+from jepsen_like.chaos.clients.session import SILENT
 from jepsen_like.chaos.clients.worker import Worker
 from jepsen_like.history import OpType
 from raftkafka.tools.librdkafka.clients import flush, unwrap_fatal_error

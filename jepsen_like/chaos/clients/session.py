@@ -19,9 +19,10 @@ from typing import Any
 
 from confluent_kafka import Consumer, KafkaException, Message, Producer, TopicPartition
 
+from jepsen_like.chaos.clients.keys import COPIES, TOPIC, copies_of, key_of, partition_of, topic_of
 from jepsen_like.chaos.clients.results import class_of, class_of_all
 from jepsen_like.chaos.clients.tuning import SHORT_TIMEOUTS, Tuning
-from jepsen_like.chaos.recording import OperationLog
+from jepsen_like.chaos.clients.worker import WorkerContext
 from jepsen_like.history import OpType
 from raftkafka.tools.librdkafka.clients import retry_offset_fetch
 
@@ -37,32 +38,44 @@ SILENT.addHandler(logging.NullHandler())
 SILENT.propagate = False
 
 
-class Session:
+class BaseSession:
+    """The state of a session with a new process number. A subclass creates its producer and its consumer."""
+
+    _producer: Producer
+    _consumer: Consumer
+
+    def __init__(self, context: WorkerContext) -> None:
+        self.process = next(context.numbers.processes)
+        self.broken = False
+        self._topic = context.topic
+        self._recording = context.recording
+        self._rebalanced: set[str] = set()
+
+    def close(self) -> None:
+        """Closes the clients in a background thread."""
+        threading.Thread(target=self._close, name=CLOSING_THREAD, daemon=True).start()
+
+    def _close(self) -> None:
+        with contextlib.suppress(KafkaException):
+            self._producer.purge(in_queue=True, in_flight=True, blocking=False)
+            self._producer.poll(0)
+        del self._producer  # otherwise it would keep requesting metadata for its topics, which recreates them after deletion
+        with contextlib.suppress(KafkaException, RuntimeError):
+            self._consumer.close()
+
+
+class Session(BaseSession):
     """The clients of one process number."""
 
-    def __init__(
-        self,
-        *,
-        process: int,
-        client: Mapping[str, str],
-        topic: str,
-        group: str,
-        protocol: str,
-        recording: OperationLog,
-        tuning: Tuning = SHORT_TIMEOUTS,
-    ) -> None:
-        self.process = process
-        self.broken = False
+    def __init__(self, context: WorkerContext, *, group: str, protocol: str = "classic", tuning: Tuning = SHORT_TIMEOUTS) -> None:
+        super().__init__(context)
         self.positions: dict[str, int] = {}
         self.seen: dict[str, int] = {}
         """The highest offset plus one that this process has seen in sends and polls, by key."""
-        self._topic = topic
-        self._rebalanced: set[str] = set()
-        self._recording = recording
+        own = {**context.client, "client.id": f"chaos-{self.process}"}
         self._producer = Producer(
             {
-                **client,
-                "client.id": f"chaos-{process}",
+                **own,
                 "enable.idempotence": True,
                 "acks": "all",
                 "message.timeout.ms": int(SEND_TIMEOUT_S * 1000),
@@ -73,8 +86,7 @@ class Session:
         )
         self._consumer = Consumer(
             {
-                **client,
-                "client.id": f"chaos-{process}",
+                **own,
                 "group.id": group,
                 "enable.auto.commit": False,
                 "enable.auto.offset.store": False,
@@ -218,18 +230,6 @@ class Session:
         self._recording.complete(OpType.INFO, self.process, "crash", None)
         self.close()
 
-    def close(self) -> None:
-        """Closes the clients in a background thread."""
-        threading.Thread(target=self._close, name=CLOSING_THREAD, daemon=True).start()
-
-    def _close(self) -> None:
-        with contextlib.suppress(KafkaException):
-            self._producer.purge(in_queue=True, in_flight=True, blocking=False)
-            self._producer.poll(0)
-        del self._producer  # otherwise it would keep requesting metadata for its topics, which recreates them after deletion
-        with contextlib.suppress(KafkaException, RuntimeError):
-            self._consumer.close()
-
 
 def record_of(message: Message, topic: str) -> tuple[str, int, int]:
     """Returns the key, offset and value of a record in a run on `topic`. Raises `ValueError` if the value is not a number."""
@@ -238,28 +238,3 @@ def record_of(message: Message, topic: str) -> tuple[str, int, int]:
     value = message.value()
     assert partition is not None and offset is not None
     return key_of(partition, COPIES if message.topic() == copies_of(topic) else TOPIC), offset, int(value or b"")
-
-
-TOPIC = "records"
-COPIES = "copies"
-"""The key prefix of the partitions that copying transactions write to."""
-
-
-def key_of(partition: int, topic: str = TOPIC) -> str:
-    """Returns the key that identifies a partition in the history."""
-    return f"{topic}-{partition}"
-
-
-def copies_of(topic: str) -> str:
-    """Returns the name of the output topic of copying transactions."""
-    return f"{topic}-{COPIES}"
-
-
-def topic_of(key: str, topic: str) -> str:
-    """Returns the topic that holds a key, in a run on `topic`."""
-    return copies_of(topic) if key.startswith(COPIES) else topic
-
-
-def partition_of(key: str) -> int:
-    """The partition of a key."""
-    return int(key.rpartition("-")[2])

@@ -19,10 +19,10 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined]
     ResourceType,
 )
 
-from jepsen_like.chaos.clients.session import CLOSING_THREAD, SILENT, key_of, record_of
-from jepsen_like.chaos.clients.tuning import Tuning
+from jepsen_like.chaos.clients.keys import key_of
+from jepsen_like.chaos.clients.session import CLOSING_THREAD, SILENT, record_of
 from jepsen_like.chaos.clients.worker import Worker, WorkerContext
-from jepsen_like.chaos.recording import OperationLog, record_join
+from jepsen_like.chaos.recording import record_join
 from jepsen_like.history import OpType
 
 MEMBERS = 3
@@ -36,14 +36,15 @@ _REST_S = 120.0
 class ShareSession:
     """The consumer of one process number."""
 
-    def __init__(self, *, process: int, client: Mapping[str, str], topic: str, recording: OperationLog, tuning: Tuning) -> None:
-        self.process = process
+    def __init__(self, context: WorkerContext) -> None:
+        tuning = context.settings.tuning
+        self.process = next(context.numbers.processes)
         self._accept_timeout_s = tuning.attempt_timeout_s
-        self._topic = topic
-        self._recording = recording
-        settings = {**client, "client.id": f"chaos-{process}", "group.id": group_of(topic), **tuning.common}
+        self._topic = context.topic
+        self._recording = context.recording
+        settings = {**context.client, "client.id": f"chaos-{self.process}", "group.id": group_of(self._topic), **tuning.common}
         self._consumer = ShareConsumer(settings, logger=SILENT)
-        self._consumer.subscribe([topic])
+        self._consumer.subscribe([self._topic])
 
     def take(self) -> int:
         """Polls once, accepts the records, and returns their number."""
@@ -95,7 +96,7 @@ class ShareWorker(Worker):
     def run(self) -> None:
         context = self._context
         while not context.stop.is_set():
-            session = _new_session(context)
+            session = ShareSession(context)
             if context.settings.is_steady:
                 record_join(context.recording, session.process, group_of(context.topic), context.settings.keys)
             end_s = time.monotonic() + self._rng.uniform(0.5, 1.5) * CRASH_EVERY_S
@@ -106,7 +107,7 @@ class ShareWorker(Worker):
 
 def drain_share_group(context: WorkerContext) -> bool:
     """Consumes the remaining records with a new member, until none arrives for longer than the lock duration. Returns false on timeout."""
-    session = _new_session(context)
+    session = ShareSession(context)
     deadline = silent_since = time.monotonic()
     deadline += _REST_S
     try:
@@ -132,8 +133,3 @@ def reset_share_group_to_earliest(client: Mapping[str, str], topic: str) -> None
 def group_of(topic: str) -> str:
     """The share group of a run."""
     return f"{topic}-takers"
-
-
-def _new_session(context: WorkerContext) -> ShareSession:
-    process, tuning = next(context.numbers.processes), context.settings.tuning
-    return ShareSession(process=process, client=context.client, topic=context.topic, recording=context.recording, tuning=tuning)

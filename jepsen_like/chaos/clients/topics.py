@@ -8,7 +8,7 @@ from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
-from jepsen_like.chaos.clients.session import copies_of
+from jepsen_like.chaos.clients.keys import copies_of
 from jepsen_like.chaos.clients.share_worker import reset_share_group_to_earliest
 from jepsen_like.chaos.clients.transactional_worker import COPY_KEYS
 from jepsen_like.chaos.clients.worker import Consumers, Target, WorkerContext

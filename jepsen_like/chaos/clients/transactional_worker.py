@@ -9,7 +9,7 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 
-from jepsen_like.chaos.clients.session import COPIES
+from jepsen_like.chaos.clients.keys import COPIES
 from jepsen_like.chaos.clients.transactions import TransactionalSession
 from jepsen_like.chaos.clients.worker import Worker, WorkerContext
 
@@ -37,15 +37,10 @@ class TransactionalWorker(Worker):
 
     def _session(self) -> TransactionalSession:
         """Returns the next session. Retries until it has initialized the transactional id, or the run ends."""
+        settings = self._context.settings
         while True:
             session = TransactionalSession(
-                process=next(self._context.numbers.processes),
-                transactional_id=self._transactional_id,
-                client=self._context.client,
-                topic=self._context.topic,
-                protocol=self._context.settings.consumers.protocol,
-                recording=self._context.recording,
-                tuning=self._context.settings.tuning,
+                self._context, transactional_id=self._transactional_id, protocol=settings.consumers.protocol, tuning=settings.tuning
             )
             if session.open() or self._context.stop.wait(_RETRY_S):
                 return session
@@ -87,14 +82,9 @@ def end_transactions(context: WorkerContext) -> list[str]:
     """Initializes every worker's transactional id, which completes any open transaction. Returns the ids for which that failed."""
     failed = []
     for number in range(1, context.settings.transactional_workers + 1):
-        session = TransactionalSession(
-            process=next(context.numbers.processes),
-            transactional_id=transactional_id_of(context.topic, number),
-            client=context.client,
-            topic=context.topic,
-            recording=context.recording,
-        )
+        transactional_id = transactional_id_of(context.topic, number)
+        session = TransactionalSession(context, transactional_id=transactional_id)
         if not session.open():
-            failed.append(transactional_id_of(context.topic, number))
+            failed.append(transactional_id)
         session.crash()
     return failed

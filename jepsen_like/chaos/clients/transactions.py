@@ -17,16 +17,16 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import threading
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
-from jepsen_like.chaos.clients.session import CLOSING_THREAD, SILENT, key_of, partition_of, record_of, topic_of
+from jepsen_like.chaos.clients.keys import key_of, partition_of, topic_of
+from jepsen_like.chaos.clients.session import SILENT, BaseSession, record_of
 from jepsen_like.chaos.clients.tuning import SHORT_TIMEOUTS, Tuning
-from jepsen_like.chaos.recording import OperationLog
+from jepsen_like.chaos.clients.worker import WorkerContext
 from jepsen_like.history import OpType
 from raftkafka.tools.librdkafka.clients import flush, records_of, unwrap_fatal_error
 
@@ -36,30 +36,18 @@ _MAX_CONSUMED = 100
 Send = tuple[str, int]
 
 
-class TransactionalSession:
+class TransactionalSession(BaseSession):
     """The clients of one process number under a transactional id."""
 
     def __init__(
-        self,
-        *,
-        process: int,
-        transactional_id: str,
-        client: Mapping[str, str],
-        topic: str,
-        recording: OperationLog,
-        protocol: str = "classic",
-        tuning: Tuning = SHORT_TIMEOUTS,
+        self, context: WorkerContext, *, transactional_id: str, protocol: str = "classic", tuning: Tuning = SHORT_TIMEOUTS
     ) -> None:
-        self.process = process
-        self.broken = False
+        super().__init__(context)
         self.is_fenced = False
         """Whether a later session has taken over the transactional id and aborted the open transaction."""
-        self._topic = topic
         self._protocol = protocol
-        self._recording = recording
         self._tuning = tuning
-        self._rebalanced: set[str] = set()
-        own = {**client, "client.id": f"chaos-{process}", **tuning.common}
+        own = {**context.client, "client.id": f"chaos-{self.process}", **tuning.common}
         self._producer = Producer(
             {
                 **own,
@@ -75,7 +63,7 @@ class TransactionalSession:
         self._consumer = Consumer(
             {
                 **own,
-                "group.id": f"{topic}-{GROUP}",
+                "group.id": f"{self._topic}-{GROUP}",
                 "enable.auto.commit": False,
                 "enable.auto.offset.store": False,
                 "auto.offset.reset": "error",  # see `_reset_offsets`
@@ -84,7 +72,7 @@ class TransactionalSession:
             },
             logger=SILENT,
         )
-        self._consumer.subscribe([topic], on_assign=self._on_rebalance, on_revoke=self._on_rebalance, on_lost=self._on_rebalance)
+        self._consumer.subscribe([self._topic], on_assign=self._on_rebalance, on_revoke=self._on_rebalance, on_lost=self._on_rebalance)
 
     def open(self) -> bool:
         """Initializes the transactional id, which completes the previous session's open transaction. Returns whether that succeeded."""
@@ -134,7 +122,7 @@ class TransactionalSession:
 
     def crash(self) -> None:
         """Abandons this session, and closes its clients in the background."""
-        threading.Thread(target=self._close, name=CLOSING_THREAD, daemon=True).start()
+        self.close()
 
     # --- internals
 
@@ -236,14 +224,6 @@ class TransactionalSession:
 
     def _on_rebalance(self, _consumer: Consumer, partitions: Sequence[TopicPartition]) -> None:
         self._rebalanced.update(key_of(partition.partition) for partition in partitions)
-
-    def _close(self) -> None:
-        with contextlib.suppress(KafkaException):
-            self._producer.purge(in_queue=True, in_flight=True, blocking=False)
-            self._producer.poll(0)
-        del self._producer  # otherwise it would keep requesting metadata for its topics, which recreates them after deletion
-        with contextlib.suppress(KafkaException, RuntimeError):
-            self._consumer.close()
 
 
 def _is_offset_reset(message: Message) -> bool:

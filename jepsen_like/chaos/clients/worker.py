@@ -10,7 +10,7 @@ from typing import Any
 
 import attrs
 
-from jepsen_like.chaos.clients.session import key_of
+from jepsen_like.chaos.clients.keys import key_of
 from jepsen_like.chaos.clients.tuning import DEFAULT_TIMEOUTS, SHORT_TIMEOUTS, Tuning
 from jepsen_like.chaos.recording import OperationLog
 

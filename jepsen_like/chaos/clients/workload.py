@@ -38,7 +38,7 @@ class PlainWorker(Worker):
 
     def _session(self) -> Session:
         settings = self._context.settings
-        session = _new_session(self._context, group=GROUP, protocol=settings.consumers.protocol)
+        session = Session(self._context, group=GROUP, protocol=settings.consumers.protocol)
         if settings.consumers.subscribe:
             session.subscribe(settings.keys)
         else:
@@ -86,19 +86,13 @@ class PlainWorker(Worker):
         return sorted(self._rng.sample(keys, self._rng.randint(max(1, len(keys) // 2), len(keys))))
 
 
-def _new_session(context: WorkerContext, *, group: str, protocol: str = "classic") -> Session:
-    """Returns a session with a new process number."""
-    process = next(context.numbers.processes)
-    return Session(process=process, client=context.client, topic=context.topic, group=group, protocol=protocol, recording=context.recording)
-
-
 def final_reads(context: WorkerContext, keys: Sequence[str]) -> str | None:
     """Reads every key from its beginning to beyond the highest known offset. On timeout, returns a sentence for the report.
 
     It continues until no more records arrive, because a send with an unknown outcome may have a higher offset. In a steady load, the
     checker reports a value that this consumer misses even if another consumer has read it before.
     """
-    session = _new_session(context, group=FINAL_GROUP)
+    session = Session(context, group=FINAL_GROUP)
     if context.settings.is_steady:
         record_join(context.recording, session.process, FINAL_GROUP, keys)
     session.assign(dict.fromkeys(keys, 0))

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import itertools
-import threading
 import time
 from collections.abc import Mapping
 from pathlib import Path
@@ -14,15 +12,14 @@ from unittest import mock
 import pytest
 
 from jepsen_like.chaos.clients import workload
-from jepsen_like.chaos.clients.session import TOPIC, key_of
+from jepsen_like.chaos.clients.keys import TOPIC, key_of
 from jepsen_like.chaos.clients.share_worker import ShareSession, reset_share_group_to_earliest
-from jepsen_like.chaos.clients.tuning import DEFAULT_TIMEOUTS
-from jepsen_like.chaos.clients.worker import ClientKind, ClientTask, Target, UniqueNumbers, WorkerContext, WorkloadSettings
+from jepsen_like.chaos.clients.worker import WorkloadSettings
 from jepsen_like.chaos.recording import OperationLog, Recording
 from jepsen_like.history import OpType
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.testing import Cluster
-from tests.jepsen_like.chaos.test_transactions import open_session, wait_until_closed
+from tests.jepsen_like.chaos.test_transactions import context_of, open_session, wait_until_closed
 
 pytestmark = pytest.mark.cluster
 
@@ -43,12 +40,8 @@ class DirectLog:
 
 
 def read_back(cluster: Cluster, ends: Mapping[str, int]) -> str | None:
-    target = Target(client=cluster.confluent_config(), ports={}, directory="", topic=TOPIC)
-    task = ClientTask(kind=ClientKind.READ_BACK, seed=1, target=target, settings=WorkloadSettings(), first=3, step=1, ends=ends)
-    numbers = UniqueNumbers(values=itertools.count(task.first), processes=itertools.count(task.first))
     try:
-        context = WorkerContext(task=task, numbers=numbers, recording=mock.Mock(OperationLog), stop=threading.Event())
-        return workload.final_reads(context, [KEY])
+        return workload.final_reads(context_of(cluster, mock.Mock(OperationLog), first=3, ends=ends), [KEY])
     finally:
         wait_until_closed()
 
@@ -61,7 +54,8 @@ def test_final_reader_does_not_wait_for_an_aborted_record_that_the_share_group_h
         with open_session(cluster, log) as session:
             session.write([(KEY, 1)], aborts=False)
             session.write([(KEY, 2)], aborts=True)
-        with contextlib.closing(ShareSession(process=2, client=client, topic=TOPIC, recording=log, tuning=DEFAULT_TIMEOUTS)) as member:
+        steady = WorkloadSettings(steady_records_per_s=1)  # A steady load has librdkafka's default timeouts.
+        with contextlib.closing(ShareSession(context_of(cluster, log, first=2, settings=steady))) as member:
 
             def has_read_both() -> bool:
                 member.take()

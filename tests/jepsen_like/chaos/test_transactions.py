@@ -3,20 +3,24 @@
 from __future__ import annotations
 
 import contextlib
-import functools
 import gc
+import itertools
 import threading
 import time
 from collections.abc import Iterator
+from typing import Any
 from unittest import mock
 
+import attrs
 import pytest
 from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
-from jepsen_like.chaos.clients.session import CLOSING_THREAD, key_of
+from jepsen_like.chaos.clients.keys import TOPIC, key_of
+from jepsen_like.chaos.clients.session import CLOSING_THREAD
 from jepsen_like.chaos.clients.transactions import GROUP, TransactionalSession
 from jepsen_like.chaos.clients.tuning import DEFAULT_TIMEOUTS
+from jepsen_like.chaos.clients.worker import ClientKind, ClientTask, Target, UniqueNumbers, WorkerContext, WorkloadSettings
 from jepsen_like.chaos.recording import OperationLog
 from jepsen_like.history import OpType
 from raftkafka.cluster.waiting import wait_until
@@ -27,17 +31,17 @@ from tests.cluster.unstable_offsets import open_offset_transaction
 pytestmark = pytest.mark.cluster
 
 
+def context_of(cluster: Cluster, recording: OperationLog, *, first: int = 1, **fields: Any) -> WorkerContext:
+    """Returns the context of a client whose process numbers begin at `first`. `fields` replace those of its task."""
+    target = Target(client=cluster.confluent_config(), ports={}, directory="", topic=TOPIC)
+    task = ClientTask(kind=ClientKind.READ_BACK, seed=1, target=target, settings=WorkloadSettings(), first=first, step=1)
+    numbers = UniqueNumbers(values=itertools.count(first), processes=itertools.count(first))
+    return WorkerContext(task=attrs.evolve(task, **fields), numbers=numbers, recording=recording, stop=threading.Event())
+
+
 @contextlib.contextmanager
 def open_session(cluster: Cluster, recording: OperationLog, protocol: str = "classic") -> Iterator[TransactionalSession]:
-    session = TransactionalSession(
-        process=1,
-        transactional_id="shared",
-        client=cluster.confluent_config(),
-        topic="records",
-        recording=recording,
-        protocol=protocol,
-        tuning=DEFAULT_TIMEOUTS,
-    )
+    session = TransactionalSession(context_of(cluster, recording), transactional_id="shared", protocol=protocol, tuning=DEFAULT_TIMEOUTS)
     try:
         assert session.open()
         yield session
@@ -60,10 +64,9 @@ def test_transaction_fails_if_the_producer_is_fenced_while_it_flushes() -> None:
     recording = mock.Mock(OperationLog)
     with Cluster(nodes=1) as cluster:
         cluster.create_topic("records", partitions=4)
-        session = functools.partial(
-            TransactionalSession, transactional_id="shared", client=cluster.confluent_config(), topic="records", recording=recording
-        )
-        fenced, successor = session(process=1), session(process=2)
+        context = context_of(cluster, recording)
+        fenced = TransactionalSession(context, transactional_id="shared")
+        successor = TransactionalSession(context, transactional_id="shared")
         try:
             assert fenced.open() and successor.open()
             fenced.write([(key_of(partition), partition) for partition in range(4)], aborts=False)

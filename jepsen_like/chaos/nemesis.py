@@ -10,7 +10,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any
 
 from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.printable import printable
@@ -27,14 +27,6 @@ from raftkafka.cluster.threads import BackgroundThread
 from raftkafka.faults.parser import parse_fault
 
 
-class FaultHistory(Protocol):
-    """The part of `recording.Recording` that the nemesis uses."""
-
-    def elapsed_s(self) -> float: ...
-
-    def nemesis(self, fault: str, value: Mapping[str, Any]) -> None: ...
-
-
 class Nemesis(BackgroundThread):
     """Executes a fault plan.
 
@@ -47,8 +39,9 @@ class Nemesis(BackgroundThread):
         *,
         cluster: Nodes,
         plan: Sequence[Step],
-        recording: FaultHistory,
+        elapsed_s: Callable[[], float],
         stop: threading.Event,
+        add_to_history: Callable[[str, Mapping[str, Any]], None] = lambda fault, value: None,
         actions: Mapping[str, Callable[[ActiveFault], None]] | None = None,
         records_roles: bool = False,
     ) -> None:
@@ -61,7 +54,8 @@ class Nemesis(BackgroundThread):
         self._injector = Injector(
             cluster, journal=Journal(cluster.layout.directory), on_begin=self._began, actions=actions, records_roles=records_roles
         )
-        self._recording = recording
+        self._elapsed_s = elapsed_s
+        self._add_to_history = add_to_history
         self._stop_event = stop
 
     @property
@@ -84,10 +78,10 @@ class Nemesis(BackgroundThread):
     def execute(self, plan: Sequence[Step], elapsed_s: Callable[[], float] | None = None) -> None:
         """Injects the faults until the plan is complete or the run ends. A caller with several plans calls this instead of `start`.
 
-        `elapsed_s` is the plan's clock, if that is not the one of the history.
+        `elapsed_s` is the plan's clock, if that is not the one of the nemesis.
         """
         try:
-            PlanRunner(self._injector, self, stop=self._stop_event, elapsed_s=elapsed_s or self._recording.elapsed_s).run(plan)
+            PlanRunner(self._injector, self, stop=self._stop_event, elapsed_s=elapsed_s or self._elapsed_s).run(plan)
         except BaseException as error:
             self.error = error
 
@@ -105,20 +99,18 @@ class Nemesis(BackgroundThread):
         self.before_step()
         self._injector.heal()
         self.note("heal: all nodes are running and connected")
-        self._recording.nemesis("heal", {"fault": "heal", "nodes": self._injector.nodes.node_ids, "phase": "end"})
+        self._add_to_history("heal", {"fault": "heal", "nodes": self._injector.nodes.node_ids, "phase": "end"})
 
     def note(self, text: str) -> None:
         """Appends a line to the fault log."""
-        self.log.append(f"{self._recording.elapsed_s():8.1f} s  {text}")
+        self.log.append(f"{self._elapsed_s():8.1f} s  {text}")
 
     # --- the observer of the plan
 
     def before_step(self) -> None:
         """Reports and restarts the nodes that exited unexpectedly."""
         for node_id in self._injector.restart_crashed():
-            self.crashes.append(
-                f"Node {node_id} exited unexpectedly before {self._recording.elapsed_s():.0f} s; node{node_id}.log may say why."
-            )
+            self.crashes.append(f"Node {node_id} exited unexpectedly before {self._elapsed_s():.0f} s; node{node_id}.log may say why.")
             self.note(f"node {node_id} exited unexpectedly; restarting it")
 
     def failed(self, step: Step, error: ClusterError, *, has_begun: bool) -> None:
@@ -137,7 +129,7 @@ class Nemesis(BackgroundThread):
         self._record(record, "begin")
 
     def _record(self, record: FaultRecord, phase: str) -> None:
-        self._recording.nemesis(record.kind, {"fault": record.kind, "nodes": list(record.nodes), "phase": phase, "text": record.text})
+        self._add_to_history(record.kind, {"fault": record.kind, "nodes": list(record.nodes), "phase": phase, "text": record.text})
 
 
 def save_plan(directory: Path, records: Sequence[FaultRecord], *, start_s: float) -> None:

@@ -190,7 +190,7 @@ def _run_workload(
     }
     recording = Recording(directory / "history.jsonl", checker_options)
     stop = threading.Event()
-    nemesis = Nemesis(cluster=cluster, plan=plan, recording=recording, stop=stop)
+    nemesis = Nemesis(cluster=cluster, plan=plan, elapsed_s=recording.elapsed_s, stop=stop, add_to_history=recording.nemesis)
     monitor = AvailabilityMonitor(cluster=cluster, recording=recording, stop=stop)
     report.unread_reason = "the run was interrupted twice."
     try:

@@ -9,7 +9,7 @@ import time
 from bisect import bisect_right
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Protocol
 
 import attrs
 
@@ -30,19 +30,6 @@ from raftkafka.faults.kinds import KINDS, MOMENTS
 _BETWEEN_INTERRUPTIONS_S = 5.0
 _BEGINNING_S = 0.1
 """A fault whose time has come shows as active within this time."""
-
-
-class _Clock:
-    """The history that a nemesis needs. It only tells the time since the start of the application, as the reports do."""
-
-    def __init__(self, start_s: float) -> None:
-        self._start_monotonic_s = time.monotonic() - (time.time() - start_s)
-
-    def elapsed_s(self) -> float:
-        return time.monotonic() - self._start_monotonic_s
-
-    def nemesis(self, fault: str, value: Mapping[str, Any]) -> None:
-        pass
 
 
 class _PlanClock:
@@ -114,9 +101,16 @@ class FaultSchedule:
         """The trials so far, each with the time at which an attempt began."""
         self._began_s = time.time()
         self._stop = threading.Event()
+        # The fault log counts from the start of the application, as the reports do.
+        start_monotonic_s = time.monotonic() - (time.time() - watch.course.start_s)
         # One nemesis numbers all faults. The number names a fault's counter file, so two faults must never share it.
         self._nemesis = Nemesis(
-            cluster=cluster, plan=(), recording=_Clock(watch.course.start_s), stop=self._stop, actions=actions, records_roles=True
+            cluster=cluster,
+            plan=(),
+            elapsed_s=lambda: time.monotonic() - start_monotonic_s,
+            stop=self._stop,
+            actions=actions,
+            records_roles=True,
         )
         self._threads: list[BackgroundThread] = []
         self._shown_count = 0

@@ -40,7 +40,13 @@ def test_fault_ends_in_the_history_when_its_nodes_serve_again(cluster: Nodes, tm
 
     monkeypatch.setattr(Injector, "are_serving", are_serving)
     before = cluster.pids()
-    nemesis = Nemesis(cluster=cluster, plan=parse_plan("0 ms +10 kill n2"), recording=recording, stop=threading.Event())
+    nemesis = Nemesis(
+        cluster=cluster,
+        plan=parse_plan("0 ms +10 kill n2"),
+        elapsed_s=recording.elapsed_s,
+        add_to_history=recording.nemesis,
+        stop=threading.Event(),
+    )
     nemesis.run()
     recording.close()
     assert (nemesis.error, nemesis.crashes) == (None, [])
@@ -59,7 +65,7 @@ def test_fault_ends_in_the_history_when_its_nodes_serve_again(cluster: Nodes, tm
 def test_node_that_exits_unexpectedly_is_reported_and_restarted(cluster: Nodes, tmp_path: Path) -> None:
     cluster.kill([2])
     recording = Recording(tmp_path / "history.jsonl", {})
-    nemesis = Nemesis(cluster=cluster, plan=(), recording=recording, stop=threading.Event())
+    nemesis = Nemesis(cluster=cluster, plan=(), elapsed_s=recording.elapsed_s, add_to_history=recording.nemesis, stop=threading.Event())
     nemesis.heal()
     recording.close()
     assert [crash.partition(" before ")[0] for crash in nemesis.crashes] == ["Node 2 exited unexpectedly"]
@@ -68,7 +74,13 @@ def test_node_that_exits_unexpectedly_is_reported_and_restarted(cluster: Nodes, 
 
 def test_end_of_the_run_removes_the_active_faults(cluster: Nodes, tmp_path: Path) -> None:
     recording, stop = Recording(tmp_path / "history.jsonl", {}), threading.Event()
-    nemesis = Nemesis(cluster=cluster, plan=parse_plan("0 ms +600000 kill n1\n0 ms +600000 cut n2 n3"), recording=recording, stop=stop)
+    nemesis = Nemesis(
+        cluster=cluster,
+        plan=parse_plan("0 ms +600000 kill n1\n0 ms +600000 cut n2 n3"),
+        elapsed_s=recording.elapsed_s,
+        add_to_history=recording.nemesis,
+        stop=stop,
+    )
     nemesis.start()
     wait_until(cluster.node(2).faults_path.exists, what="the network partition")
     assert nemesis.active_fault.startswith("kill node 1; ")

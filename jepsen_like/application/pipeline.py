@@ -41,10 +41,10 @@ class Traces:
         self.finder = IdFinder(fed.id for fed in pipeline.fed)
         self.fed = {fed.id: fed for fed in pipeline.fed}
         self._logs = logs
-        self._input_topics = TopicReader(self.finder)
-        self._input_topics.update(send for send in seen.inputs if send.at_s >= pipeline.since_s)
-        self._output_topics = TopicReader(self.finder, pipeline.outputs.topics)
-        self._output_topics.update(send for send in seen.sends if send.at_s >= pipeline.since_s)
+        inputs = (send for send in seen.inputs if send.at_s >= pipeline.since_s)
+        sends = (send for send in seen.sends if send.at_s >= pipeline.since_s)
+        self._input_topics = TopicReader(self.finder, inputs)
+        self._output_topics = TopicReader(self.finder, sends, pipeline.outputs.topics)
         self.appearances = appearances_in([self._output_topics, *pipeline.command_readers], logs)
 
     def was_produced(self, record_id: str) -> bool:

@@ -124,8 +124,7 @@ def in_other_topics(seen: Observations, logs: Logs, traces: Traces, ids: Collect
     if not ids:
         return {}
     other_topics = {send.partition.topic for send in seen.sends}.difference(traces.pipeline.outputs.topics)
-    reader = TopicReader(traces.finder, other_topics)
-    reader.update(seen.sends)
+    reader = TopicReader(traces.finder, seen.sends, other_topics)
     found = {record_id: reader.stored(record_id, logs) for record_id in ids}
     return {record_id: records for record_id, records in found.items() if records}
 

@@ -262,8 +262,7 @@ def _parked_inputs(seen: Observations, logs: Logs, traces: Traces, ids: Sequence
     excluded = {delivery.partition.topic for delivery in seen.deliveries} | set(traces.pipeline.outputs.topics)
     parked: dict[str, Send] = {}
     for topic in sorted({send.partition.topic for send in seen.sends} - excluded):
-        reader = TopicReader(traces.finder, [topic])
-        reader.update(seen.sends)
+        reader = TopicReader(traces.finder, seen.sends, [topic])
         in_topic = reader.appearances(logs)
         if len(in_topic) < len(traces.fed) / 2:
             parked.update({record_id: reader.stored(record_id, logs)[0].send for record_id in ids if record_id in in_topic})

@@ -39,15 +39,12 @@ class SentRecord(NamedTuple):
 
 
 class TopicReader:
-    """Finds the records of each id in some topics, or in all topics. It is an `OutputReader`, and also locates the inputs."""
+    """Finds the records of each id in the batches of some topics, or of all. It is an `OutputReader`, and also locates the inputs."""
 
-    def __init__(self, finder: IdFinder, topics: Collection[str] | None = None) -> None:
+    def __init__(self, finder: IdFinder, sends: Iterable[Send], topics: Collection[str] | None = None) -> None:
         self._finder = finder
         self._topics = topics
         self._records: dict[str, list[SentRecord]] = {}
-
-    def update(self, sends: Iterable[Send]) -> None:
-        """Searches further batches."""
         for send in sends:
             self._search(send)
 
@@ -87,7 +84,7 @@ class TopicFollower(TopicReader):
     """Follows topics during a run, and tells which ids have changed."""
 
     def __init__(self, finder: IdFinder, topics: Collection[str] | None = None) -> None:
-        super().__init__(finder, topics)
+        super().__init__(finder, sends=(), topics=topics)
         self._ids: dict[Send, set[str]] = {}
         """The ids in each batch that is not forgotten."""
         self._undecided: set[Send] = set()

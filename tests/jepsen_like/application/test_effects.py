@@ -89,9 +89,8 @@ def test_input_is_exposed_from_its_commit_until_its_output_is_acknowledged() -> 
     write(run, 21.5, B, stored=False, responds=False)
     run.commit(22, 3)
     write(run, 23, C, D)
-    inputs, outputs = TopicReader(IdFinder(IDS)), TopicReader(IdFinder(IDS))
-    inputs.update(run.seen.inputs)
-    outputs.update(run.seen.sends)
+    inputs = TopicReader(IdFinder(IDS), run.seen.inputs)
+    outputs = TopicReader(IdFinder(IDS), run.seen.sends)
     exposures = list(find_exposures(run.seen, IDS, inputs=inputs, outputs=outputs, expectation=pipeline_of(run).expectation))
     assert [(each.record_id, each.committed_s, each.acknowledged_s) for each in exposures] == [(B, 22, math.inf), (C, 22, 23.001)]
     run.seen.commits.append(attrs.evolve(run.seen.commits[0], group="slower", offset=1))

@@ -10,7 +10,7 @@ Invariants
   `unidentified` before it injects faults.
 - Blocked bytes are not lost. They are delivered in order when the partition heals, as TCP retransmission would do. The close of a
   connection is delayed in the same way.
-- The event loop runs in its own thread. The fault state that it reads is immutable, and is replaced as a whole.
+- The event loop runs in its own thread. Only that thread reads or replaces the network faults.
 """
 
 from __future__ import annotations
@@ -19,7 +19,6 @@ import math
 import threading
 from collections.abc import Callable, Iterable, Mapping
 
-import attrs
 import trio
 
 from raftkafka.cluster.faults.conditions import Link
@@ -32,14 +31,6 @@ _CHUNK_BYTES = 64 * 1024
 _MAX_BUFFERED_CHUNKS = 256
 
 
-@attrs.frozen(kw_only=True)
-class NetworkFaults:
-    """The current network faults: the blocked links, and the delay of each slow link."""
-
-    cuts: frozenset[Link] = frozenset()
-    delays_ms: Mapping[Link, int] = attrs.field(factory=dict)
-
-
 def node_of_connection(*, peer_port: int, local_port: int, pids: Mapping[int, int]) -> int | None:
     """The id of the node whose process has a connection from `peer_port` to `local_port`, if any. `pids` maps node ids to process ids."""
     return next((node_id for node_id, pid in pids.items() if has_connection(pid, from_port=peer_port, to_port=local_port)), None)
@@ -50,7 +41,8 @@ class Proxies:
 
     def __init__(self, *, pids: Callable[[], Mapping[int, int]]) -> None:
         self._pids = pids
-        self._shape = NetworkFaults()
+        self._cuts: frozenset[Link] = frozenset()
+        self._delays_ms: Mapping[Link, int] = {}
         self._identified: set[int] = set()
         self._ready = threading.Event()
         self._thread = BackgroundThread(trio.run, args=(self._serve,), name="proxies")
@@ -63,8 +55,7 @@ class Proxies:
 
     def shape(self, *, cuts: Iterable[Link], delays_ms: Mapping[Link, int]) -> None:
         """Replaces the network faults. `cuts` are the blocked (from, to) links, and `delays_ms` the added latencies."""
-        shape = NetworkFaults(cuts=frozenset(cuts), delays_ms=dict(delays_ms))
-        trio.from_thread.run_sync(self._set, shape, trio_token=self._token)
+        trio.from_thread.run_sync(self._set, frozenset(cuts), dict(delays_ms), trio_token=self._token)
 
     def unidentified(self) -> list[int]:
         """The running nodes from which no proxy has recognised a connection yet. Partitions and delays may have no effect on them."""
@@ -83,8 +74,9 @@ class Proxies:
             self._nursery.start_soon(trio.sleep, math.inf)
             self._ready.set()
 
-    def _set(self, shape: NetworkFaults) -> None:
-        self._shape = shape
+    def _set(self, cuts: frozenset[Link], delays_ms: Mapping[Link, int]) -> None:
+        self._cuts = cuts
+        self._delays_ms = delays_ms
         self._changed.set()
         self._changed = trio.Event()
 
@@ -136,7 +128,7 @@ class Proxies:
                         data = bytes(await source.receive_some(_CHUNK_BYTES))
                     except (trio.BrokenResourceError, trio.ClosedResourceError):
                         data = b""
-                    delay_s = self._shape.delays_ms.get(pair, 0) / 1000
+                    delay_s = self._delays_ms.get(pair, 0) / 1000
                     await put.send((trio.current_time() + delay_s, data))
 
         async with trio.open_nursery() as nursery:
@@ -152,5 +144,5 @@ class Proxies:
 
     async def _open(self, pair: Link) -> None:
         """Waits until this link is not blocked."""
-        while pair in self._shape.cuts:
+        while pair in self._cuts:
             await self._changed.wait()

@@ -40,10 +40,10 @@ def rectangle(x: float, y: float, width: float, height: float, *, fill: str, tit
     return f"{head}><title>{html.escape(title)}</title></rect>" if title else f"{head}/>"
 
 
-def document(height: float, title: str, parts: Iterable[str], *, width: float = WIDTH) -> str:
+def document(height: float, title: str, parts: Iterable[str]) -> str:
     """Returns a complete SVG document. It scales to the available width, and is designed for 900 pixels."""
     return (
-        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width:.0f} {height:.0f}" width="{width:.0f}" height="{height:.0f}" '
+        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height:.0f}" width="{WIDTH}" height="{height:.0f}" '
         'role="img" '
         f"font-family=\"system-ui, -apple-system, 'Segoe UI', 'DejaVu Sans', sans-serif\"><title>{html.escape(title)}</title>"
         f'<rect width="100%" height="100%" fill="white"/>{text(LEFT, 20, title, size=14, weight="600")}{"".join(parts)}</svg>'
@@ -59,13 +59,13 @@ class Legend:
     shape: str = "square"
 
 
-def legend(entries: Sequence[Legend], *, x: float, y: float, right: float = WIDTH - RIGHT) -> tuple[str, float]:
+def legend(entries: Sequence[Legend], *, x: float, y: float) -> tuple[str, float]:
     """Lays out the entries in rows from (x, y). Returns the SVG text and its height."""
     parts: list[str] = []
     left, top = x, y
     for each in entries:
         need = 18 + CHARACTER * len(each.word) + 16
-        if left > x and left + need > right:
+        if left > x and left + need > WIDTH - RIGHT:
             left, top = x, top + 18
         parts.append(_swatch(each, left, top))
         parts.append(text(left + 18, top + 10, each.word, colour=FAINT))

@@ -1,4 +1,4 @@
-"""The steps that the cases of the Raft project are made of. A step that every correct solution completes says why it did not."""
+"""The steps that the cases of the Raft project are made of. If one fails, `stalls/raft.py` finds out why."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import NoReturn
 
 from raftkafka.simulation.faults import FaultPlan
 from raftkafka.teaching.labs.projects.checker import common_length
-from raftkafka.teaching.labs.projects.interface import CLIENT, Host, Message, fields_of, name_of
+from raftkafka.teaching.labs.projects.interface import CLIENT, Host, Message, fields_of
 from raftkafka.teaching.labs.projects.raft.checker import RaftChecker
 from raftkafka.teaching.labs.projects.raft.snapshots.states import last_command_index
 from raftkafka.teaching.labs.projects.run import DROP, ProjectRun, Rule, deliver_all
@@ -16,7 +16,6 @@ PATIENCE_MS = 10_000
 STABLE_MS = 1_000
 """A leader must keep its term for this long on a healthy network."""
 RETRY_MS = 400
-SPLIT_VOTE_TERMS = 5
 
 
 class RaftDriver:
@@ -79,7 +78,7 @@ class RaftDriver:
             return
         node = next(each for each in nodes if checker.applied_index[each] < index)
         self._require_log(node, index)
-        self.run.stalled(node, "not-applied", index=index, applied=checker.applied_index[node])
+        self.run.stalled(node, "not-applied", index=index)
 
     def await_agreement(self, nodes: list[int]) -> None:
         """Waits until these nodes have applied every committed command, even if the leader that committed the last one is replaced."""
@@ -130,32 +129,21 @@ class RaftDriver:
             if checker.leading.get(leader) == term and not (unheard or dissenters or stale):
                 return
         if checker.leading.get(leader) != term:
-            run.stalled(leader, "leader-not-stable", count=PATIENCE_MS // STABLE_MS, term=term)
-        if unheard:
-            run.stalled(leader, "no-heartbeats", follower=name_of(unheard[0]))
-        node = (dissenters or stale)[0]
-        run.stalled(node, "terms-differ", term=run.nodes[node].stored["current_term"], leader=name_of(leader), leader_term=term)
+            run.stalled(leader, "leader-not-stable")
+        run.stalled(leader if unheard else (dissenters or stale)[0], "no-agreement-on-leader")
 
     def _no_leader(self, among: Collection[int], since_term: int) -> NoReturn:
-        checker, seconds = self.checker, PATIENCE_MS // 1000
-        elections = [
-            (term, node)
-            for term, nodes in sorted(checker.candidates.items())
-            if term > since_term
-            for node in sorted(nodes)
-            if node in among
-        ]
-        if not elections:
-            self.run.stalled(next(iter(among)), "no-election", seconds=seconds)
-        for term, node in reversed(elections):
-            if len({node, *checker.votes_received[node, term]}) >= checker.majority and term not in checker.leaders:
-                self.run.stalled(node, "winner-is-silent", term=term)
-        terms, (term, node) = sorted({term for term, _ in elections}), elections[-1]
-        if len(terms) < SPLIT_VOTE_TERMS:
-            self.run.stalled(node, "election-not-repeated", term=term)
-        if all(len(checker.candidates[each]) >= checker.majority for each in terms[-SPLIT_VOTE_TERMS:-1]) and len(among) > 1:
-            self.run.stalled(node, "split-votes", count=len(terms), seconds=seconds)
-        self.run.stalled(node, "no-votes", count=len(terms), seconds=seconds)
+        """Fails the run. The diagnosis starts at the last candidate whose majority had no effect, or else at the last candidate."""
+        checker = self.checker
+        candidates = [next(iter(among))]
+        silent_winners = []
+        for term, nodes in sorted(checker.candidates.items()):
+            for node in sorted(nodes):
+                if term > since_term and node in among:
+                    candidates.append(node)
+                    if len({node, *checker.votes_received[node, term]}) >= checker.majority and term not in checker.leaders:
+                        silent_winners.append(node)
+        self.run.stalled((silent_winners or candidates)[-1], "no-leader")
 
     def _no_commit(self, leader: int, request: Message) -> NoReturn:
         run, checker = self.run, self.checker
@@ -167,13 +155,12 @@ class RaftDriver:
             lagging = [each.id for each in run.nodes.values() if each.is_running and common_length(each.log, run.nodes[leader].log) < index]
             if lagging:
                 self._require_log(max(lagging, key=lambda each: checker.last_append.get(each) is not None), index, leader)
-            run.stalled(leader, "command-not-synced", command=request.command, index=index)
         run.stalled(leader, "command-not-acknowledged", command=request.command, index=index)
 
     def _require_log(self, node: int, index: int, leader: int | None = None) -> None:
         leader = leader or self.checker.leader()
-        if leader is not None and (matching := common_length(self.run.nodes[node].log, self.run.nodes[leader].log)) < index:
-            self.run.stalled(node, "log-not-repaired", leader=name_of(leader), matching=matching, index=index)
+        if leader is not None and common_length(self.run.nodes[node].log, self.run.nodes[leader].log) < index:
+            self.run.stalled(node, "log-not-repaired", index=index)
 
 
 def random_run(run: ProjectRun, plan: FaultPlan, duration_ms: int, requests_per_second: int) -> None:

@@ -16,9 +16,7 @@ from raftkafka.teaching.labs.projects.stalls.diagnosis import Diagnosis, Stall
 from raftkafka.teaching.labs.projects.stalls.raft_elections import Elections
 from raftkafka.teaching.labs.projects.stalls.traffic import Received
 
-_NO_LEADER = ("no-election", "election-not-repeated", "winner-is-silent", "split-votes", "no-votes")
-_NO_COMMIT = ("command-not-appended", "command-not-synced", "command-not-acknowledged", "log-not-repaired")
-_WITH_LEADER = (*_NO_COMMIT, "not-applied", "no-heartbeats", "terms-differ")
+_WITH_LEADER = ("command-not-appended", "command-not-acknowledged", "log-not-repaired", "not-applied", "no-agreement-on-leader")
 
 
 class RaftDiagnosis(Diagnosis):
@@ -26,7 +24,7 @@ class RaftDiagnosis(Diagnosis):
 
     def explained(self, stall: Stall) -> Stall:
         elections, node = Elections(self, self.checker), stall.node or 0
-        if stall.key in _NO_LEADER:
+        if stall.key == "no-leader":
             return elections.why_no_leader(node)
         if stall.key == "leader-not-stable":
             return elections.why_leader_is_lost(node)
@@ -61,7 +59,7 @@ class RaftDiagnosis(Diagnosis):
     def _with_leader(self, stall: Stall, node: int, leader: int) -> Stall:
         if stall.key == "command-not-appended":
             return stall if node == leader else Stall(node, "leader-not-stable")
-        if stall.key in ("no-heartbeats", "terms-differ"):
+        if stall.key == "no-agreement-on-leader":
             silences = (self._silence(leader, follower) for follower in self.nodes if follower != leader)
             return next(filter(None, silences), Stall(leader, "no-agreement-on-leader"))
         index = cast(int, stall.values["index"])

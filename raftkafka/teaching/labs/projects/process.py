@@ -30,22 +30,13 @@ from raftkafka.teaching.labs.projects.interface import (
 )
 from raftkafka.teaching.labs.projects.node import Node
 from raftkafka.teaching.labs.projects.recorder import Recorder
+from raftkafka.teaching.labs.projects.search.observer import Observer
 from raftkafka.teaching.labs.projects.stalls.traffic import Received, TimerFired, TimerSet, Traffic
 from raftkafka.teaching.labs.solution import IsolatedCode, SolutionError, StudentCode, UsageError
 
 NEVER_MS = 10**9
 LONG_TIMER_MS, POSTPONED_MS = 100, 1_500
 """While a scripted case favours one node, each long timer of the others fires once this much later. Short timers may drive other work."""
-
-
-class Watcher(Protocol):
-    """Observes a run without changing it."""
-
-    def sent(self, message: Message) -> None:
-        """A host has sent a message."""
-
-    def stepped(self, node: Node) -> None:
-        """A call of the student's code has returned."""
 
 
 class Surroundings(Protocol):
@@ -56,7 +47,7 @@ class Surroundings(Protocol):
     nodes: dict[int, Node]
     checker: Checker
     recorder: Recorder | None
-    watcher: Watcher | None
+    watcher: Observer | None
     traffic: Traffic | None
     is_over: bool
     is_checking_disk: bool

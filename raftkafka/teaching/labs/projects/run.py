@@ -24,8 +24,9 @@ from raftkafka.teaching.labs.contracts import PROGRESS, SAFETY
 from raftkafka.teaching.labs.projects.checker import Checker, Finding, text_id
 from raftkafka.teaching.labs.projects.interface import CLIENT, CONTROLLER, Disk, Host, Message, name_of, number_of
 from raftkafka.teaching.labs.projects.node import Node
-from raftkafka.teaching.labs.projects.process import Process, Watcher, deliver
+from raftkafka.teaching.labs.projects.process import Process, deliver
 from raftkafka.teaching.labs.projects.recorder import OUTPUT, Recorder
+from raftkafka.teaching.labs.projects.search.observer import Observer
 from raftkafka.teaching.labs.projects.search.storms import StormDetector
 from raftkafka.teaching.labs.projects.stalls.diagnosis import STORM_US, Diagnosis, Stall, Wait
 from raftkafka.teaching.labs.projects.stalls.traffic import Received, Sent, Traffic
@@ -100,7 +101,7 @@ class ProjectRun:
         """The nodes that an outage run keeps down. The explanation of a stall names them, and never blames them."""
         self.to_controller: Callable[[Message], None] | None = None
         self.responses: dict[Message, Mapping[str, Any]] = {}
-        self.watcher: Watcher | None = None
+        self.watcher: Observer | None = None
         """The search, if it drives this run."""
         self.traffic: Traffic | None = Traffic()
         self.lacks_traffic = False

@@ -99,12 +99,6 @@ class Recorder:
         row = self._buffer.message(self._world.now_us, source, name_of(target), summary_of(message, self._checker.SUBJECT))
         return lambda: self._buffer.arrived(row, self._world.now_us)
 
-    def copied(self, target: Host, message: Message) -> Callable[[], None]:
-        """Records that the network delivers a message that was sent earlier, and returns the function to call when it arrives."""
-        summary = summary_of(message, self._checker.SUBJECT)
-        row = self._buffer.message(self._world.now_us, name_of(message.sender), name_of(target), summary)
-        return lambda: self._buffer.arrived(row, self._world.now_us)
-
     def network_changed(self, text: str) -> None:
         self._add("", text, Category.FAULT, notable=True)
 

@@ -282,8 +282,7 @@ class ProjectRun:
 
     def deliver_copy(self, target: int, message: Message) -> None:
         """Transmits a message that was sent earlier, as a network does that delays and duplicates."""
-        arrived = None if self.recorder is None else self.recorder.copied(target, message)
-        self._transmitter(target, message, arrived)()
+        self._transmission(target, message)()
 
     def note_network(self, key: str, /, **values: object) -> None:
         """Records a change of the network that is none of the simulator's faults."""
@@ -325,9 +324,7 @@ class ProjectRun:
     def _transmission(self, target: Host, message: Message) -> Callable[[], None]:
         """Records a message as sent, and returns the action that puts it on the network."""
         arrived = None if self.recorder is None else self.recorder.sent(target, message)
-        return self._transmitter(target, message, arrived)
 
-    def _transmitter(self, target: Host, message: Message, arrived: Callable[[], None] | None) -> Callable[[], None]:
         def arrive() -> None:
             if target == CONTROLLER:
                 assert self.to_controller is not None

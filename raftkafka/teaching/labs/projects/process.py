@@ -146,9 +146,7 @@ class Process:
             self._cancel_timer(name)
             if self._run.traffic is not None:
                 self._run.traffic.timers_fired.append(TimerFired(self._run.world.now_us, self._node.id, name))
-            if self._run.recorder is not None:
-                self._run.recorder.timer_fired(self._node.id, name)
-            self._call(lambda name=name: self._solution.on_timer(name))  # type: ignore[misc]
+            self._call(lambda name=name: self._solution.on_timer(name), timer=name)  # type: ignore[misc]
 
     def release_timers(self) -> None:
         """Lets the postponed timers fire now."""
@@ -188,14 +186,14 @@ class Process:
 
         return Env()
 
-    def _call(self, action: Callable[[], object]) -> None:
+    def _call(self, action: Callable[[], object], *, timer: Hashable = None) -> None:
         run = self._run
         if run.is_over:
             return
         run.count_step(self._node.id)
         run.running = self._node.id
         if run.recorder is not None:
-            action = run.recorder.stepping(self._node, action)
+            action = run.recorder.stepping(self._node, action, timer=timer)
         try:
             self._code.call(action)
             run.count_work(iterations=run.code.steps)

@@ -80,8 +80,6 @@ class Recorder:
         self.disks: dict[int, tuple[Mapping[str, Any], Mapping[str, Any]]] = {}
         self.step_log = StepLog(checker.nodes, checker.shown_form)
         self.failures: list[Failure] = []
-        self._timer: str | None = None
-        """The timer that the next step handles."""
         self._world = world
         self._checker = checker
         self._buffer = TraceBuffer(list(world.machines))
@@ -109,13 +107,10 @@ class Recorder:
         summary = summary_of(response, self._checker.SUBJECT, request)
         self._buffer.arrived(self._buffer.message(now_us, name_of(node), CLIENT, summary), now_us + 1)
 
-    def timer_fired(self, node: int, name: Hashable) -> None:
-        self._timer = value_text(name)
-
-    def stepping(self, node: Node, action: Callable[[], object]) -> Callable[[], object]:
+    def stepping(self, node: Node, action: Callable[[], object], *, timer: Hashable) -> Callable[[], object]:
         """Begins a step, and returns the action to run in place of the student's. `stepped` must follow."""
-        timer = None if node.is_starting or node.handling is not None else self._timer
-        step = self.step_log.begin(node, self._world.now_us, timer=timer)
+        handles_timer = not node.is_starting and node.handling is None
+        step = self.step_log.begin(node, self._world.now_us, timer=value_text(timer) if handles_timer else None)
         self._add(name_of(node.id), step.trigger_text)
         return partial(self.step_log.traced, action)
 

@@ -8,6 +8,7 @@ Invariant: the same sequence of calls produces byte-identical content.
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -57,9 +58,9 @@ class TraceBuffer:
         self._replicas: dict[tuple[str, str], list[list[Any]]] = {}
         self._machines: dict[str, list[list[Any]]] = {}
         self._facts: list[Fact] = []
-        self._returned_facts = 0
         self._arrived: list[list[int]] = []
-        self._returned: tuple[int, int, int, int, int, dict[tuple[str, str], int]] = (0, 0, 0, 0, 0, {})
+        self._returned: Counter[str | tuple[str, str]] = Counter()
+        """How many rows of each table, and how many states of each replica, `more` has returned."""
         self._returned_until_us = 0
         for name in nodes:
             self._lanes.index(name)
@@ -111,35 +112,31 @@ class TraceBuffer:
 
         `arrivals` lists the index and arrival time of each message that an earlier call returned and that has arrived since.
         """
-        texts, subjects, lanes, messages, events, states = self._returned
+        messages = self._returned["messages"]
         late = [[self._index_of(row, messages), row[1]] for row in self._arrived if row[0] <= self._returned_until_us]
         self._arrived.clear()
         found = {
-            "lanes": self._lanes.table[lanes:],
-            "texts": self._texts.table[texts:],
-            "subjects": self._subjects.table[subjects:],
-            "messages": self._messages[messages:],
+            "lanes": self._take_new("lanes", self._lanes.table),
+            "texts": self._take_new("texts", self._texts.table),
+            "subjects": self._take_new("subjects", self._subjects.table),
+            "messages": self._take_new("messages", self._messages),
             "arrivals": [each for each in late if each[0] < messages],
-            "events": self._events[events:],
-            "facts": self._facts[self._returned_facts :],
+            "events": self._take_new("events", self._events),
+            "facts": self._take_new("facts", self._facts),
             "machines": self._machines,
             "replicas": [
-                {"subject": subject, "who": who, "states": rows[returned:]}
+                {"subject": subject, "who": who, "states": states}
                 for (subject, who), rows in self._replicas.items()
-                if len(rows) > (returned := states.get((subject, who), 0))
+                if (states := self._take_new((subject, who), rows))
             ],
         }
-        self._returned = (
-            len(self._texts.table),
-            len(self._subjects.table),
-            len(self._lanes.table),
-            len(self._messages),
-            len(self._events),
-            {key: len(rows) for key, rows in self._replicas.items()},
-        )
-        self._returned_facts = len(self._facts)
         self._returned_until_us = self._messages[-1][0] if self._messages else 0
         return found
+
+    def _take_new(self, key: str | tuple[str, str], rows: list[Any]) -> list[Any]:
+        new_rows = rows[self._returned[key] :]
+        self._returned[key] = len(rows)
+        return new_rows
 
     def _index_of(self, row: list[int], end: int) -> int:
         """Returns the index of a row among the first `end` messages, which are sorted by send time."""

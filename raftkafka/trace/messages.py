@@ -18,7 +18,7 @@ import attrs
 
 from raftkafka.base.errors import DecodeError, ErrorCode, PeerError
 from raftkafka.base.texts import joined, phrase
-from raftkafka.broker.quorum.control_frames import Forward, ForwardReply, Hello, RaftFrame, decode_control
+from raftkafka.broker.quorum.control_frames import Forward, Hello, RaftFrame, decode_control
 from raftkafka.metadata import control_messages as control
 from raftkafka.protocol.api_keys import FETCH_KEY, PRODUCE_KEY, ApiKey
 from raftkafka.protocol.fetch_codec import FetchRequestData, FetchResponseData, decode_fetch_request, decode_fetch_response
@@ -207,34 +207,32 @@ def _kind_of(key: int) -> Kind:
 
 def _raft_message(message: raft.RaftMessage) -> Message:
     """Summarizes a Raft message of the metadata quorum."""
-    name, epoch, is_response, idle = type(message).__name__, message.epoch, False, False
+    class_name = type(message).__name__
+    name = "PreVote" if getattr(message, "pre_vote", False) else class_name.removesuffix("Request").removesuffix("Response")
+    epoch, idle = message.epoch, False
     match message:
         case raft.VoteRequest():
-            name = "PreVote" if message.pre_vote else "Vote"
             text = phrase("events.vote-request", epoch=epoch, end=message.end_offset, last=message.last_epoch)
         case raft.VoteResponse():
-            name, is_response = "PreVote" if message.pre_vote else "Vote", True
             text = phrase("events.vote-granted" if message.granted else "events.vote-rejected", epoch=epoch)
         case raft.AppendRequest():
-            name, idle = "Append", not message.entries
+            idle = not message.entries
             text = phrase(
                 "events.append", epoch=epoch, entries=_range(message.base_offset, len(message.entries)), hw=message.high_watermark
             )
         case raft.AppendResponse():
-            name, is_response, idle = "Append", True, message.accepted
+            idle = message.accepted
             message_id = "events.append-accepted" if message.accepted else "events.append-rejected"
             text = phrase(
                 message_id, epoch=epoch, end=message.end_offset, other=message.diverging_epoch, offset=message.diverging_end_offset
             )
         case raft.SnapshotRequest() | raft.ObserveRequest():
-            name = name.removesuffix("Request")
             text = phrase("events.snapshot-request", epoch=epoch, end=message.end_offset)
         case raft.SnapshotResponse():
-            name, is_response = "Snapshot", True
             text = phrase("events.snapshot-response", epoch=epoch, size=message.next_position)
         case raft.TimeoutNow() | raft.Resigned() | raft.LeaderHint():
             text = phrase("events.epoch", epoch=epoch)
-    return Message(kind=Kind.RAFT, name=name, is_response=is_response, text=text, idle=idle)
+    return Message(kind=Kind.RAFT, name=name, is_response=class_name.endswith("Response"), text=text, idle=idle)
 
 
 # Messages between the brokers and the controller
@@ -272,8 +270,7 @@ def _control_message(message: Any, topic_name: TopicName) -> Message:
     error = getattr(message, "error", ErrorCode.NONE)
     if error is not ErrorCode.NONE:
         text = joined(" ", filter(None, [error_text(error.name), text]))
-    shown = "Forward" if isinstance(message, ForwardReply) else name.removesuffix("Reply")
-    return Message(kind=Kind.CONTROL, name=shown, is_response=is_response, text=text, idle=idle)
+    return Message(kind=Kind.CONTROL, name=name.removesuffix("Reply"), is_response=is_response, text=text, idle=idle)
 
 
 def _proposal_text(item: control.AlterPartitionItem, topic_name: TopicName) -> str:

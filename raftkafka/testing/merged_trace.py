@@ -10,23 +10,12 @@ from collections import deque
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-import attrs
-
 from raftkafka.base.texts import with_translations
+from raftkafka.cluster.faults.active_fault import FaultRecord
 from raftkafka.trace.buffer import TraceBuffer
 from raftkafka.trace.event_log import TraceLine
 from raftkafka.trace.messages import Kind, Message
 from raftkafka.trace.phrases import Category
-
-
-@attrs.frozen(kw_only=True)
-class Fault:
-    """A fault on some nodes, with its start and end in microseconds. `to_us` is None while it is active."""
-
-    from_us: int
-    to_us: int | None
-    machines: Sequence[str]
-    text: str
 
 
 class MergedTrace:
@@ -60,16 +49,17 @@ class MergedTrace:
             text = with_translations(text, translations)
             self._buffer.event(TraceLine(at_us=self._time(at_us), who=who, what=Category(what), where=where, text=text))
 
-    def content(self, *, title: str, faults: Iterable[Fault], machines: Iterable[tuple[int, str, str]]) -> dict[str, Any]:
+    def content(self, *, title: str, faults: Iterable[FaultRecord], machines: Iterable[tuple[int, str, str]]) -> dict[str, Any]:
         """Returns the trace in the viewer's format. `machines` holds (time in microseconds, node, new state) entries."""
         for at_us, name, state in machines:
             self._buffer.machine(self._time(at_us), name, state)
         end_us = max(1, self._end_us)
-        fault_rows = [
-            [self._time(each.from_us), end_us if each.to_us is None else self._time(each.to_us), list(each.machines), each.text, each.text]
-            for each in faults
-            if each.to_us is None or each.to_us > self._since_us
-        ]
+        fault_rows = []
+        for fault in faults:
+            to_us = None if fault.ended_s is None else int(fault.ended_s * 1e6)
+            if to_us is None or to_us > self._since_us:
+                span = [self._time(int(fault.began_s * 1e6)), end_us if to_us is None else self._time(to_us)]
+                fault_rows.append([*span, [f"n{node_id}" for node_id in fault.nodes], fault.text, fault.text])
         recorded = self._buffer.content(end_us=end_us, faults=fault_rows)
         return {
             **recorded,

@@ -19,7 +19,7 @@ from raftkafka.cluster.folder.node_files import http_address, settings_of
 from raftkafka.cluster.layout import ClusterLayout
 from raftkafka.faults.kinds import KINDS
 from raftkafka.security.basic import authorization
-from raftkafka.testing.merged_trace import Fault, MergedTrace
+from raftkafka.testing.merged_trace import MergedTrace
 from raftkafka.trace.page import page
 
 KEPT_S = 300.0
@@ -60,7 +60,7 @@ class Recording:
         joined = MergedTrace([_name(node.node_id) for node in self._layout.nodes], since_us=since_us)
         for _, line in lines:
             joined.take(json.loads(line))
-        faults = [_span(record) for record in list(self._faults) if not KINDS[record.kind].is_node_state]
+        faults = [record for record in list(self._faults) if not KINDS[record.kind].is_node_state]
         path.parent.mkdir(parents=True, exist_ok=True)
         write_atomically(path, page(title, joined.content(title=title, faults=faults, machines=self._machines)))
         return path
@@ -91,11 +91,6 @@ class Recording:
         self._bytes += len(line)
         while self._bytes > KEPT_BYTES or now_s - self._lines[0][0] > KEPT_S:
             self._bytes -= len(self._lines.popleft()[1])
-
-
-def _span(record: FaultRecord) -> Fault:
-    to_us = None if record.ended_s is None else int(record.ended_s * 1e6)
-    return Fault(from_us=int(record.began_s * 1e6), to_us=to_us, machines=[_name(node_id) for node_id in record.nodes], text=record.text)
 
 
 def _name(node_id: int) -> str:

@@ -76,25 +76,18 @@ class _Batch:
         return first, attrs.evolve(self, base_sequence=self.base_sequence + middle, records=self.records[middle:])
 
 
+@attrs.define(eq=False)
 class Writer:
     """An idempotent producer with one batch in flight. Each record without a key takes a number from `turns`, which picks its partition."""
 
-    def __init__(
-        self,
-        topic: str,
-        records: Sequence[tuple[bytes | None, bytes | None]],
-        *,
-        partition: int | None,
-        turns: Iterator[int] | None = None,
-    ) -> None:
-        self._topic = topic
-        self._records = records
-        self._partition = partition
-        self._turns = turns or itertools.count()
-        self._acknowledged = 0
-        self._producer_id = -1
-        self._batches: deque[_Batch] | None = None
-        """The batches that are not acknowledged yet."""
+    _topic: str
+    _records: Sequence[tuple[bytes | None, bytes | None]]
+    _partition: int | None
+    _turns: Iterator[int] = attrs.field(factory=itertools.count)
+    _acknowledged: int = 0
+    _producer_id: int = -1
+    _batches: deque[_Batch] | None = None
+    """The batches that are not acknowledged yet."""
 
     @property
     def progress(self) -> str:

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Any
 
 import attrs
 
@@ -267,11 +268,9 @@ def _parse_hold_options(options: Mapping[str, str]) -> HoldOptions:
 
     if "until" in options and options["until"] not in RELEASE_EVENTS:
         raise InvalidFault(f"until must be one of: {', '.join(RELEASE_EVENTS)}. {suggestion(options['until'], RELEASE_EVENTS)}".strip())
-    return HoldOptions(
-        message=message_type_named(options["message"]) if "message" in options else None,
-        until=options.get("until"),
-        reset=bool(_flag(options, "reset")),
-    )
+    if "message" in options:
+        options = {**options, "message": message_type_named(options["message"])}
+    return HoldOptions(**_converted(options))
 
 
 def _parse_request_options(options: Mapping[str, str]) -> Requests:
@@ -281,26 +280,20 @@ def _parse_request_options(options: Mapping[str, str]) -> Requests:
         error_code_of(options["error"])
     if "at" in options and options["at"] not in MOMENTS:
         raise InvalidFault(f"at must be one of: {', '.join(MOMENTS)}.")
-    return Requests(
-        at=options.get("at"),
-        api=options.get("api", Requests().api),
-        client=options.get("client"),
-        topic=options.get("topic"),
-        times=_count(options, "times"),
-        skip=_count(options, "skip") or 0,
-        error=options.get("error"),
-        execute=_flag(options, "execute"),
-        reset=bool(_flag(options, "reset")),
-    )
+    return Requests(**_converted(options))
 
 
-def _flag(options: Mapping[str, str], key: str) -> bool | None:
-    if options.get(key, "true") not in ("true", "false"):
-        raise InvalidFault(f"{key} must be true or false.")
-    return options[key] == "true" if key in options else None
-
-
-def _count(options: Mapping[str, str], key: str) -> int | None:
-    if key in options and not re.fullmatch(r"[0-9]{1,15}", options[key]):
-        raise InvalidFault(f"{key} must be a number of requests, not {options[key]!r}.")
-    return int(options[key]) if key in options else None
+def _converted(options: Mapping[str, str]) -> dict[str, Any]:
+    """Converts the counts and the flags. The other options stay texts."""
+    values: dict[str, Any] = dict(options)
+    for key in ("times", "skip"):
+        if key in options:
+            if not re.fullmatch(r"[0-9]{1,15}", options[key]):
+                raise InvalidFault(f"{key} must be a number of requests, not {options[key]!r}.")
+            values[key] = int(options[key])
+    for key in ("execute", "reset"):
+        if key in options:
+            if options[key] not in ("true", "false"):
+                raise InvalidFault(f"{key} must be true or false.")
+            values[key] = options[key] == "true"
+    return values

@@ -381,8 +381,6 @@ class LogManager:
         self._checkpoints.forget(key)
         self._flushes.forget(key)
         log.close_files()
-        if self._stopping and log.offline_reason is None:
-            log.offline_reason = STOPPING  # The shutdown still lists this log, and must not write to its renamed directory.
         return log, directory
 
     def move(self, place: TopicPartition, path: str) -> None:

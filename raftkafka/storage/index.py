@@ -14,6 +14,7 @@ Sources: Apache Kafka's file formats (the entry layouts); KIP-33 (time index), K
 
 from __future__ import annotations
 
+import abc
 import struct
 import sys
 from array import array
@@ -22,7 +23,7 @@ from collections.abc import Iterable
 from contextlib import closing
 from itertools import islice
 from operator import attrgetter, lt
-from typing import NamedTuple
+from typing import ClassVar, NamedTuple
 
 from crc32c import crc32c
 
@@ -37,17 +38,20 @@ _ABORTED_VERSION = 0
 _ABORTED_PER_BLOCK = 64
 
 
-class OffsetIndex:
-    """Maps an offset to its position in the segment file, to within `index.interval.bytes`."""
+class _SparseIndex(abc.ABC):
+    """Entries that pair a relative offset with a value, and the file that stores them."""
 
-    __slots__ = ("_base_offset", "_disk", "_offsets", "_positions", "_written", "path")
+    __slots__ = ("_base_offset", "_disk", "_offsets", "_values", "_written", "path")
+
+    _ENTRY_BYTES: ClassVar[int]
+    _VALUE_TYPE_CODE: ClassVar[str]
 
     def __init__(self, disk: Disk, path: str, base_offset: int) -> None:
         self.path = path
         self._disk = disk
         self._base_offset = base_offset
         self._offsets = array("I")
-        self._positions = array("I")
+        self._values: array[int] = array(self._VALUE_TYPE_CODE)
         self._written = 0
 
     def __len__(self) -> int:
@@ -59,158 +63,134 @@ class OffsetIndex:
         return self._written == len(self._offsets)
 
     def load(self) -> None:
-        """Reads the entries from the file, and discards a preallocated or torn tail."""
-        self._offsets = array("I")
-        self._positions = array("I")
-        self._written = 0
-        if not self._disk.exists(self.path):
+        """Reads the valid entries from the file, and truncates the file after them."""
+        data = self._disk.read_file(self.path) if self._disk.exists(self.path) else b""
+        self._offsets, self._values = self._decode(data[: len(data) - len(data) % self._ENTRY_BYTES])
+        self._written = len(self._offsets)
+        if self._written * self._ENTRY_BYTES != len(data):
+            self._truncate_file(self._written)
+
+    def clear(self) -> None:
+        """Removes all entries from memory and from the file."""
+        del self._offsets[:]
+        del self._values[:]
+        self._truncate_file(0)
+
+    def write(self) -> None:
+        """Appends the unwritten entries to the file."""
+        if self.is_written and self._disk.exists(self.path):
             return
-        data = self._disk.read_file(self.path)
-        whole = len(data) // OFFSET_ENTRY_BYTES
-        numbers = array("I", data[: whole * OFFSET_ENTRY_BYTES])
-        if sys.byteorder == "little":
-            numbers.byteswap()
-        offsets, positions = numbers[::2], numbers[1::2]
-        while whole and positions[whole - 1] == 0:
-            whole -= 1
-        self._offsets, self._positions = offsets[:whole], positions[:whole]
-        self._written = whole
-        if whole * OFFSET_ENTRY_BYTES != len(data):
-            self._truncate_file(whole)
+        append_to_file(self._disk, self.path, self._encode(self._offsets[self._written :], self._values[self._written :]))
+        self._written = len(self._offsets)
+
+    def _keep_first(self, count: int) -> None:
+        del self._offsets[count:]
+        del self._values[count:]
+        if self._written > count:
+            self._truncate_file(count)
+
+    def _truncate_file(self, entries: int) -> None:
+        _truncate(self._disk, self.path, entries * self._ENTRY_BYTES)
+        self._written = entries
+
+    @abc.abstractmethod
+    def _decode(self, data: bytes) -> tuple[array[int], array[int]]:
+        """Returns the offsets and the values of the valid entries in `data`, which has only complete entries."""
+
+    @abc.abstractmethod
+    def _encode(self, offsets: array[int], values: array[int]) -> bytes:
+        """Returns these entries in the format of the file."""
+
+
+class OffsetIndex(_SparseIndex):
+    """Maps an offset to its position in the segment file, to within `index.interval.bytes`. Its values are the positions."""
+
+    __slots__ = ()
+
+    _ENTRY_BYTES = OFFSET_ENTRY_BYTES
+    _VALUE_TYPE_CODE = "I"
 
     def append(self, last_offset: int, position: int) -> None:
         """Adds an entry for the batch at `position` that ends with `last_offset`, unless the relative offset is too large."""
         if last_offset - self._base_offset <= MAX_RELATIVE_OFFSET:
             self._offsets.append(last_offset - self._base_offset)
-            self._positions.append(position)
+            self._values.append(position)
 
     def floor(self, offset: int) -> int:
         """Returns the nearest indexed position at or before the batch that contains `offset`."""
         index = bisect_right(self._offsets, offset - self._base_offset) if offset >= self._base_offset else 0
-        return self._positions[index - 1] if index else 0
+        return self._values[index - 1] if index else 0
 
     def floor_position(self, position: int) -> int:
         """Returns the nearest indexed batch position at or before `position`."""
-        index = bisect_right(self._positions, position)
-        return self._positions[index - 1] if index else 0
+        index = bisect_right(self._values, position)
+        return self._values[index - 1] if index else 0
 
     def last_position(self) -> int:
         """Returns the position of the last indexed batch, or 0 if there is none."""
-        return self._positions[-1] if self._positions else 0
+        return self._values[-1] if self._values else 0
 
     def truncate_to_position(self, size_bytes: int) -> None:
         """Removes the entries for batches at or after position `size_bytes`."""
-        keep = bisect_left(self._positions, size_bytes)
-        if keep < len(self._offsets):
-            del self._offsets[keep:]
-            del self._positions[keep:]
-            if self._written > keep:
-                self._truncate_file(keep)
+        self._keep_first(bisect_left(self._values, size_bytes))
 
-    def clear(self) -> None:
-        """Removes all entries from memory and from the file."""
-        self._offsets = array("I")
-        self._positions = array("I")
-        self._truncate_file(0)
-
-    def write(self) -> None:
-        """Appends the unwritten entries to the file."""
-        count = len(self._offsets)
-        if count == self._written and self._disk.exists(self.path):
-            return
-        numbers = array("I", bytes((count - self._written) * OFFSET_ENTRY_BYTES))
-        numbers[::2] = self._offsets[self._written :]
-        numbers[1::2] = self._positions[self._written :]
+    def _decode(self, data: bytes) -> tuple[array[int], array[int]]:
+        """Discards a preallocated or torn tail."""
+        numbers = array("I", data)
         if sys.byteorder == "little":
             numbers.byteswap()
-        append_to_file(self._disk, self.path, numbers.tobytes())
-        self._written = count
+        offsets, positions = numbers[::2], numbers[1::2]
+        whole = len(positions)
+        while whole and positions[whole - 1] == 0:
+            whole -= 1
+        return offsets[:whole], positions[:whole]
 
-    def _truncate_file(self, entries: int) -> None:
-        _truncate(self._disk, self.path, entries * OFFSET_ENTRY_BYTES)
-        self._written = entries
+    def _encode(self, offsets: array[int], values: array[int]) -> bytes:
+        numbers = array("I", bytes(len(offsets) * OFFSET_ENTRY_BYTES))
+        numbers[::2] = offsets
+        numbers[1::2] = values
+        if sys.byteorder == "little":
+            numbers.byteswap()
+        return numbers.tobytes()
 
 
-class TimeIndex:
-    """Maps a timestamp to the offset from which to search for it, to within `index.interval.bytes`."""
+class TimeIndex(_SparseIndex):
+    """Maps a timestamp to the offset from which to search for it, to within `index.interval.bytes`. Its values are the timestamps."""
 
-    __slots__ = ("_base_offset", "_disk", "_offsets", "_timestamps", "_written", "path")
+    __slots__ = ()
 
-    def __init__(self, disk: Disk, path: str, base_offset: int) -> None:
-        self.path = path
-        self._disk = disk
-        self._base_offset = base_offset
-        self._timestamps = array("q")
-        self._offsets = array("I")
-        self._written = 0
-
-    def __len__(self) -> int:
-        return len(self._timestamps)
-
-    @property
-    def is_written(self) -> bool:
-        """Whether the file has all entries."""
-        return self._written == len(self._offsets)
-
-    def load(self) -> None:
-        """Reads the entries from the file, and stops at the first invalid one."""
-        self._timestamps = array("q")
-        self._offsets = array("I")
-        self._written = 0
-        if not self._disk.exists(self.path):
-            return
-        data = self._disk.read_file(self.path)
-        timestamps, offsets = _read_columns(data[: len(data) - len(data) % _TIME_ENTRY.size])
-        whole = len(timestamps)
-        if not all(map(lt, timestamps, islice(timestamps, 1, None))):
-            whole = next(index for index in range(1, whole) if timestamps[index - 1] >= timestamps[index])
-        self._timestamps, self._offsets = timestamps[:whole], offsets[:whole]
-        self._written = len(self._timestamps)
-        if self._written * _TIME_ENTRY.size != len(data):
-            self._truncate_file(self._written)
+    _ENTRY_BYTES = _TIME_ENTRY.size
+    _VALUE_TYPE_CODE = "q"
 
     def append(self, timestamp: int, offset: int) -> None:
         """Adds an entry, unless `timestamp` is not later than the last entry's or the relative offset is too large."""
-        if (not self._timestamps or timestamp > self._timestamps[-1]) and offset - self._base_offset <= MAX_RELATIVE_OFFSET:
-            self._timestamps.append(timestamp)
+        if (not self._values or timestamp > self._values[-1]) and offset - self._base_offset <= MAX_RELATIVE_OFFSET:
+            self._values.append(timestamp)
             self._offsets.append(offset - self._base_offset)
 
     def last(self) -> tuple[int, int] | None:
         """Returns the (timestamp, offset) of the last entry, or None."""
-        return (self._timestamps[-1], self._base_offset + self._offsets[-1]) if self._timestamps else None
+        return (self._values[-1], self._base_offset + self._offsets[-1]) if self._values else None
 
     def floor(self, timestamp: int) -> int:
         """Returns an offset at or before the first record whose timestamp is at least `timestamp`."""
-        index = bisect_left(self._timestamps, timestamp)
+        index = bisect_left(self._values, timestamp)
         return self._base_offset + self._offsets[index - 1] if index else self._base_offset
 
     def truncate_to(self, end_offset: int) -> None:
         """Removes the entries at or above `end_offset`."""
-        keep = bisect_left(self._offsets, max(end_offset - self._base_offset, 0))
-        if keep < len(self._timestamps):
-            del self._timestamps[keep:]
-            del self._offsets[keep:]
-            if self._written > keep:
-                self._truncate_file(keep)
+        self._keep_first(bisect_left(self._offsets, max(end_offset - self._base_offset, 0)))
 
-    def clear(self) -> None:
-        """Removes all entries from memory and from the file."""
-        self._timestamps = array("q")
-        self._offsets = array("I")
-        self._truncate_file(0)
+    def _decode(self, data: bytes) -> tuple[array[int], array[int]]:
+        """Stops at the first invalid entry."""
+        timestamps, offsets = _read_columns(data)
+        whole = len(timestamps)
+        if not all(map(lt, timestamps, islice(timestamps, 1, None))):
+            whole = next(index for index in range(1, whole) if timestamps[index - 1] >= timestamps[index])
+        return offsets[:whole], timestamps[:whole]
 
-    def write(self) -> None:
-        """Appends the unwritten entries to the file."""
-        count = len(self._timestamps)
-        if count == self._written and self._disk.exists(self.path):
-            return
-        pairs = zip(self._timestamps[self._written :], self._offsets[self._written :], strict=True)
-        append_to_file(self._disk, self.path, b"".join(_TIME_ENTRY.pack(*pair) for pair in pairs))
-        self._written = count
-
-    def _truncate_file(self, entries: int) -> None:
-        _truncate(self._disk, self.path, entries * _TIME_ENTRY.size)
-        self._written = entries
+    def _encode(self, offsets: array[int], values: array[int]) -> bytes:
+        return b"".join(_TIME_ENTRY.pack(*pair) for pair in zip(values, offsets, strict=True))
 
 
 class AbortedTransaction(NamedTuple):

@@ -8,56 +8,33 @@ Invariants
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Generator
 from itertools import pairwise
 
-from raftkafka.base.disk import Disk
-from raftkafka.base.observed import ObservedEvent, observed
-from raftkafka.storage.checkpoints import OFFSET_GAPS_FILE
+import attrs
+
 from raftkafka.storage.damage.examination import SEGMENT_US, apply_scan
 from raftkafka.storage.damage.holes import Hole
 from raftkafka.storage.damage.scan import SegmentScanner, first_header
 from raftkafka.storage.leader_epochs import LeaderEpochCache
 from raftkafka.storage.record_batch import NO_EPOCH
-from raftkafka.storage.recovery.consistency import Expectation
 from raftkafka.storage.recovery.producer_replay import BATCHES_PER_STEP, WALK_US
-from raftkafka.storage.removal import Reason, StrayLog, remove_segment, truncate_file
+from raftkafka.storage.recovery.startup_scan import StartupScan
+from raftkafka.storage.removal import Reason, remove_segment, truncate_file
 from raftkafka.storage.segment import LogSegment
 
 
-class DamagedSegments:
+@attrs.define(eq=False, repr=False, kw_only=True)
+class DamagedSegments(StartupScan):
     """Scans the segments of a log at startup. `segments` holds the result.
 
     `stored_epochs` are the entries of the leader epoch checkpoint, which has all epochs below `stored_end_offset`.
     """
 
-    def __init__(
-        self,
-        disk: Disk,
-        directory: str,
-        base_offsets: Sequence[int],
-        *,
-        expected: Expectation,
-        recovery_point: int,
-        stored_epochs: Sequence[tuple[int, int]],
-        stored_end_offset: int,
-        index_interval_bytes: int,
-        observe: Callable[[ObservedEvent], None],
-        before_loss: Callable[[], None],
-    ) -> None:
-        self.segments = [LogSegment(disk, directory, base_offset) for base_offset in base_offsets]
-        self._disk = disk
-        self._directory = directory
-        self._expected = expected
-        self._recovery_point = recovery_point
-        self._stored_epochs = LeaderEpochCache(lambda: stored_end_offset)
-        self._stored_epochs.load(stored_epochs)
-        self._stored_end_offset = stored_end_offset
-        self._index_interval_bytes = index_interval_bytes
-        self._observe = observe
-        self._before_loss = before_loss
-        self._has_gaps = disk.exists(f"{directory}/{OFFSET_GAPS_FILE}")
-        self._stray = StrayLog(disk, directory, why="the log cannot continue after invalid data", observe=observe)
+    _STRAY_REASON = "the log cannot continue after invalid data"
+
+    _stored_epochs: LeaderEpochCache
+    _stored_end_offset: int
 
     def loading(self) -> Generator[int, None, None]:
         """Finds the end of the log, and the holes before it. Raises `DiskError`."""
@@ -134,18 +111,11 @@ class DamagedSegments:
                     torn = Hole(start_offset=header.base_offset, end_offset=header.next_offset, position=position) if is_older else None
                     epoch = header.partition_leader_epoch
                 if torn is not None and torn.start_offset >= self._recovery_point:
-                    self._end_at(index, torn)
+                    self._set_aside_from(index + 1)
+                    self._remove_from(segment, torn, reason="a power failure may have torn the data")
                     return
                 if count % BATCHES_PER_STEP == 0:
                     yield BATCHES_PER_STEP * WALK_US
-
-    def _end_at(self, index: int, torn: Hole) -> None:
-        """Removes everything from the torn data in the segment with this index on."""
-        while len(self.segments) > index + 1:
-            dropped = self.segments.pop()
-            self._observe(observed("log-segment-dropped", directory=self._directory, base_offset=dropped.base_offset))
-            remove_segment(self._disk, dropped, self._stray)
-        self._remove_from(self.segments[index], torn, reason="a power failure may have torn the data")
 
     def _remove_from(self, segment: LogSegment, hole: Hole, *, reason: str) -> None:
         """Truncates a segment at the start of a hole."""
@@ -153,15 +123,7 @@ class DamagedSegments:
         if self._expected.may_be_torn:  # Otherwise the recorded end of the log shows whether records were lost.
             self._before_loss()
         if removed_bytes:
-            self._observe(
-                observed(
-                    "log-tail-truncated",
-                    directory=self._directory,
-                    end_offset=hole.start_offset,
-                    removed_bytes=removed_bytes,
-                    reason=reason,
-                )
-            )
+            self._report_truncation(hole.start_offset, removed_bytes=removed_bytes, reason=reason)
         is_interrupted_write = hole.is_missing and self._expected.knows_end and hole.start_offset == self._expected.bounds.end_offset
         truncate_file(
             segment, hole.position, Reason.UNFINISHED_WRITE if is_interrupted_write else self._stray, end_offset=hole.start_offset

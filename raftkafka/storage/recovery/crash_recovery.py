@@ -17,68 +17,50 @@ distinguishes a crash from corruption by the position of the damage.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator
+from collections.abc import Generator
 from itertools import pairwise
 
-from raftkafka.base.disk import Disk
+import attrs
+
 from raftkafka.base.errors import CorruptRecord
-from raftkafka.base.observed import ObservedEvent, observed
-from raftkafka.config.topic import LogConfig
-from raftkafka.storage.checkpoints import OFFSET_GAPS_FILE
 from raftkafka.storage.record_batch import HEADER_SIZE, NO_EPOCH, check_header, read_header
 from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
 from raftkafka.storage.recovery.checkpoint import RecoveryCheckpoint
-from raftkafka.storage.recovery.consistency import Expectation
 from raftkafka.storage.recovery.segment_scan import SegmentScan, scan_segment
-from raftkafka.storage.removal import Disposal, Reason, StrayLog, remove_segment, truncate_file, truncate_segment
+from raftkafka.storage.recovery.startup_scan import StartupScan
+from raftkafka.storage.removal import Disposal, Reason, truncate_file, truncate_segment
 from raftkafka.storage.segment import LogSegment
 
 OPEN_SEGMENT_US = 100
 """The estimated time to read the ends of a segment's files."""
 
 
-class CrashRecovery:
+@attrs.define(eq=False, repr=False, kw_only=True)
+class CrashRecovery(StartupScan):
     """The scan of one log after an unclean shutdown. It removes dropped segments from `segments`."""
 
-    def __init__(
-        self,
-        disk: Disk,
-        directory: str,
-        segments: list[LogSegment],
-        recovery_point: int,
-        observe: Callable[[ObservedEvent], None],
-        config: LogConfig,
-    ) -> None:
-        self.epochs: list[tuple[int, int]] = []
-        self.unsafe_skip_crc = False
-        self.before_loss: Callable[[], None] = lambda: None
-        self.expected = Expectation()
-        self.has_epochs = True
-        """Whether the leader epochs below the recovery point are known. If not, the whole log is scanned."""
-        self.start_offset = 0
-        """The offset at which the scan starts."""
-        self.has_producers = False
-        """Whether any scanned batch has a producer id."""
-        self.checkpoint: RecoveryCheckpoint | None = None
-        """The recovery checkpoint, if there is a usable one. The data before it is not scanned."""
-        self._disk = disk
-        self._has_gaps = disk.exists(f"{directory}/{OFFSET_GAPS_FILE}")
-        self._directory = directory
-        self._segments = segments
-        self._recovery_point = recovery_point
-        self._observe = observe
-        self._index_interval_bytes = config.index_interval_bytes
-        self._stray = StrayLog(disk, directory, why="a power failure may have torn the data", observe=observe)
+    _STRAY_REASON = "a power failure may have torn the data"
+
+    _unsafe_skip_crc: bool
+    _has_epochs: bool
+    """Whether the leader epochs below the recovery point are known. If not, the whole log is scanned."""
+    epochs: list[tuple[int, int]] = attrs.field(factory=list)
+    start_offset: int = 0
+    """The offset at which the scan starts."""
+    has_producers: bool = False
+    """Whether any scanned batch has a producer id."""
+    checkpoint: RecoveryCheckpoint | None = None
+    """The recovery checkpoint, if there is a usable one. The data before it is not scanned."""
 
     def run(self) -> Generator[int, None, None]:
         """Runs the scan. Raises `CorruptRecord` for damage that the crash does not explain."""
-        segments = self._segments
+        segments = self.segments
         first = yield from self._find_first()
         first = self._find_checkpoint(first)
         self.start_offset = segments[first].base_offset if self.checkpoint is None else self.checkpoint.end_offset
         for segment, following in pairwise(segments[: first + 1]):
             segment.load_sealed(following.base_offset)
-            if self.expected.may_be_torn and following.base_offset == self._recovery_point:
+            if self._expected.may_be_torn and following.base_offset == self._recovery_point:
                 segment.complete_time_index()  # The last flush may have preceded the roll, and omits the active segment's time index.
             yield OPEN_SEGMENT_US
         index = first
@@ -92,7 +74,7 @@ class CrashRecovery:
             size_bytes = segment.file_size_bytes()
             truncate_file(segment, found.end, disposal, end_offset=found.next_offset)
             index += 1
-            if index < len(segments) and found.problem is None and self.expected.may_be_torn:
+            if index < len(segments) and found.problem is None and self._expected.may_be_torn:
                 yield from self._truncate_overlap(segment, found, segments[index])
             if segment.size_bytes < size_bytes and segment.next_offset <= self._recovery_point:
                 self._disk.fsync(segment.log_path)  # No later flush need cover this segment, so the removed bytes could return.
@@ -107,11 +89,11 @@ class CrashRecovery:
 
     def _find_first(self) -> Generator[int, None, int]:
         """Returns the index of the first segment to scan. The last segment is always scanned, because its tail may be torn."""
-        if not self.has_epochs:
+        if not self._has_epochs:
             return 0
-        first = len(self._segments) - 1
+        first = len(self.segments) - 1
         while first > 0:
-            before, segment = self._segments[first - 1], self._segments[first]
+            before, segment = self.segments[first - 1], self.segments[first]
             if segment.base_offset <= self._recovery_point and not (yield from self._reaches_beyond(before, segment)):
                 break
             first -= 1
@@ -123,7 +105,7 @@ class CrashRecovery:
         """
         checkpoint, self.checkpoint = self.checkpoint, None
         if checkpoint is not None:
-            for index, segment in enumerate(self._segments[first:], first):
+            for index, segment in enumerate(self.segments[first:], first):
                 if segment.base_offset == checkpoint.base_offset:
                     try:
                         segment.load_beginning(checkpoint.position, checkpoint.end_offset)
@@ -138,20 +120,12 @@ class CrashRecovery:
         """Reports invalid data that the crash explains, and returns how to truncate it. Raises for any other invalid data."""
         truncated_bytes = segment.file_size_bytes() - found.end
         is_unfinished = is_last and _is_unfinished(segment.read_bytes(found.end, HEADER_SIZE), truncated_bytes)
-        is_interrupted_write = is_unfinished and self.expected.knows_end and found.next_offset == self.expected.bounds.end_offset
-        if found.next_offset < self._recovery_point or not (self.expected.may_be_torn or is_interrupted_write):
+        is_interrupted_write = is_unfinished and self._expected.knows_end and found.next_offset == self._expected.bounds.end_offset
+        if found.next_offset < self._recovery_point or not (self._expected.may_be_torn or is_interrupted_write):
             raise CorruptRecord(f"{segment.log_path} is corrupt at position {found.end}, from offset {found.next_offset}: {found.problem}")
         if not is_unfinished:
-            self.before_loss()
-        self._observe(
-            observed(
-                "log-tail-truncated",
-                directory=self._directory,
-                end_offset=found.next_offset,
-                removed_bytes=truncated_bytes,
-                reason=found.problem,
-            )
-        )
+            self._before_loss()
+        self._report_truncation(found.next_offset, removed_bytes=truncated_bytes, reason=found.problem)
         return Reason.UNFINISHED_WRITE if is_unfinished else self._stray
 
     def _reaches_beyond(self, segment: LogSegment, following: LogSegment) -> Generator[int, None, bool]:
@@ -177,23 +151,16 @@ class CrashRecovery:
         newer = (yield from self._scan(following)).epochs  # Only the epochs that are newer than those before this segment.
         if not newer or newer[-1][0] <= (found.epochs[-1][0] if found.epochs else NO_EPOCH):
             return
-        self.before_loss()
+        self._before_loss()
         truncate_segment(segment, following.base_offset, self._stray)
         found.epochs = [each for each in found.epochs if each[1] < following.base_offset]
-        self._observe(
-            observed(
-                "log-tail-truncated",
-                directory=self._directory,
-                end_offset=following.base_offset,
-                reason="the segment overlaps a segment of a newer leader epoch",
-            )
-        )
+        self._report_truncation(following.base_offset, reason="the segment overlaps a segment of a newer leader epoch")
 
     def _continues(self, index: int) -> bool:
         """Returns whether a segment starts where the previous one ends. If not, it was removed by a truncation and restored
         by the crash.
         """
-        before, segment = self._segments[index - 1], self._segments[index]
+        before, segment = self.segments[index - 1], self.segments[index]
         if segment.base_offset == before.next_offset:
             return True
         return self._has_gaps and before.next_offset < segment.base_offset and before.may_end_before(segment.base_offset)
@@ -202,14 +169,11 @@ class CrashRecovery:
         """Removes the segments from `index` on. Raises instead if no power failure explains the gap before them, because a
         file may be missing.
         """
-        end_offset = self._segments[index - 1].next_offset
-        if end_offset < self._recovery_point or not self.expected.may_be_torn:
+        end_offset = self.segments[index - 1].next_offset
+        if end_offset < self._recovery_point or not self._expected.may_be_torn:
             raise CorruptRecord(f"records are missing in {self._directory} from offset {end_offset}")
-        self.before_loss()
-        for segment in reversed(self._segments[index:]):
-            self._observe(observed("log-segment-dropped", directory=self._directory, base_offset=segment.base_offset))
-            remove_segment(self._disk, segment, self._stray)
-        del self._segments[index:]
+        self._before_loss()
+        self._set_aside_from(index)
 
     def _scan(
         self, segment: LogSegment, *, index_interval_bytes: int | None = None, resume: bool = False
@@ -218,7 +182,7 @@ class CrashRecovery:
             segment,
             epoch=self.epochs[-1][0] if self.epochs else NO_EPOCH,
             may_have_gaps=self._has_gaps,
-            unsafe_skip_crc=self.unsafe_skip_crc,
+            unsafe_skip_crc=self._unsafe_skip_crc,
             index_interval_bytes=index_interval_bytes,
             resume=resume,
         )

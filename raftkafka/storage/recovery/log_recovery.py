@@ -29,6 +29,7 @@ from raftkafka.storage.damage.opening import DamagedSegments
 from raftkafka.storage.damage.replay import Replay
 from raftkafka.storage.damage.state import RESTORED_FILE
 from raftkafka.storage.index import AbortedTransaction, decode_aborted, encode_aborted
+from raftkafka.storage.leader_epochs import LeaderEpochCache
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
 from raftkafka.storage.recovery.consistency import Expectation, require_bounds, requiring_consistency
@@ -216,11 +217,18 @@ class _Opening:
             clean = (yield from _load_clean(segments)) and (epochs is not None or _is_empty(segments))
         if not clean and segments:
             self._begin_scan()
-            scanned = CrashRecovery(disk, self.directory, segments, self.recovery_point, self.observe, self.config)
-            scanned.has_epochs = epochs is not None
-            scanned.before_loss = self.before_loss
-            scanned.expected = self.expected
-            scanned.unsafe_skip_crc = self.unsafe_skip_crc
+            scanned = CrashRecovery(
+                segments=segments,
+                disk=disk,
+                directory=self.directory,
+                expected=self.expected,
+                recovery_point=self.recovery_point,
+                index_interval_bytes=self.config.index_interval_bytes,
+                observe=self.observe,
+                before_loss=self.before_loss,
+                unsafe_skip_crc=self.unsafe_skip_crc,
+                has_epochs=epochs is not None,
+            )
             if nothing_lost:
                 scanned.checkpoint = recovery_checkpoint.find(disk, self.directory)
             yield from scanned.run()
@@ -244,13 +252,16 @@ class _Opening:
         stored_end_offset = self.expected.bounds.end_offset if clean else self.recovery_point
         if clean and self._epochs and self._epochs[-1][0] < self.expected.bounds.last_epoch:  # The shutdown did not write this file.
             stored_end_offset = min(stored_end_offset, self._epochs[-1][1])
+        stored_epochs = LeaderEpochCache(lambda: stored_end_offset)
+        stored_epochs.load(self._epochs or [])
+        base_offsets = [segment.base_offset for segment in self._segments if self.disk.exists(segment.log_path)]
         found = DamagedSegments(
-            self.disk,
-            self.directory,
-            [segment.base_offset for segment in self._segments if self.disk.exists(segment.log_path)],
+            segments=[LogSegment(self.disk, self.directory, base_offset) for base_offset in base_offsets],
+            disk=self.disk,
+            directory=self.directory,
             expected=self.expected,
             recovery_point=self.recovery_point,
-            stored_epochs=self._epochs or [],
+            stored_epochs=stored_epochs,
             stored_end_offset=stored_end_offset,
             index_interval_bytes=self.config.index_interval_bytes,
             observe=self.observe,

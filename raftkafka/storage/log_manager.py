@@ -41,9 +41,10 @@ from raftkafka.storage.checkpoints import (
 from raftkafka.storage.cleaner.log_cleaner import LogCleaner
 from raftkafka.storage.damage.examination import examining
 from raftkafka.storage.directories.log_directory import LogDirectory
+from raftkafka.storage.directories.moves import LogMoves
 from raftkafka.storage.directories.names import existing_names, free_name
 from raftkafka.storage.directories.placement import LogPlacement
-from raftkafka.storage.directories.relocation import LogRelocation, Ports
+from raftkafka.storage.directories.relocation import LogRelocation
 from raftkafka.storage.lifecycle.checkpointing import LogCheckpoints
 from raftkafka.storage.lifecycle.closing import STOPPING as STOPPING
 from raftkafka.storage.lifecycle.closing import DirectoryShutdown
@@ -114,23 +115,6 @@ class LogManager:
         self._outputs: list[Persist | ObservedEvent] = []
         self._flushes = LogFlushes(self._emit)
         self._removal = LogRemoval(disk, self._rng, self._emit)
-        self.moves = LogRelocation(
-            disk=disk,
-            rng=self._rng,
-            placement=self.placement,
-            flushes=self._flushes,
-            removal=self._removal,
-            ports=Ports(
-                log_of=self.get,
-                has_log_at=lambda path: any(log.directory == path for log in self),
-                high_watermark=lambda log: self.checkpointed_high_watermark(log.key),
-                replace_checkpoints=self._replace_checkpoints,
-                replaced=self._log_replaced,
-                directory_failed=self._directory_failed,
-                observe=self._emit,
-            ),
-            disabled_rules=self._settings.disabled_rules,
-        )
         self._running = RunningMarker(disk, self.placement.online, self._settings.disabled_rules)
         self.incarnations = Incarnations(disk, self.placement.online)
         # The verification would find the records that a clean shutdown without an fsync has lost, and so hide that rule's hazard.
@@ -170,6 +154,21 @@ class LogManager:
         )
         self.high_watermark_of: Callable[[PartitionKey], int] = self._checkpoints.high_watermark
         """Returns a log's current high watermark. It defaults to the checkpointed value, and the node replaces it with the live one."""
+        self.moves = LogRelocation(
+            disk=disk,
+            moves=LogMoves(disk, self._rng, self._emit),
+            placement=self.placement,
+            flushes=self._flushes,
+            removal=self._removal,
+            disabled_rules=self._settings.disabled_rules,
+            log_of=self.get,
+            has_log_at=lambda path: any(log.directory == path for log in self),
+            high_watermark=lambda log: self.checkpointed_high_watermark(log.key),
+            replace_checkpoints=self._checkpoints.replace_now,
+            log_replaced=self._log_replaced,
+            directory_failed=self._directory_failed,
+            observe=self._emit,
+        )
         self.cleaner = LogCleaner(
             disk=disk,
             settings=settings,
@@ -653,9 +652,6 @@ class LogManager:
         log.on_corruption = self._log_corrupted
         log.damage.on_change = partial(self._damage_changed, log.key)
         self._damage_changed(log.key, None)
-
-    def _replace_checkpoints(self, directory: LogDirectory) -> None:
-        self._checkpoints.replace_now(directory)
 
     def _log_replaced(self, directory: LogDirectory, log: PartitionLog) -> None:
         """Switches to the new log object after a move."""

@@ -12,7 +12,6 @@ Sources: KIP-113.
 from __future__ import annotations
 
 import contextlib
-import random
 from collections.abc import Callable, Generator, Iterator, Sequence
 
 import attrs
@@ -38,42 +37,28 @@ from raftkafka.storage.removal import Reason
 MOVED = "it was moved to another log directory"
 
 
-@attrs.frozen(kw_only=True)
-class Ports:
-    """The callbacks into the log manager: log lookups, and notifications of a completed move or a failed directory."""
-
-    log_of: Callable[[PartitionKey], PartitionLog | None]
-    has_log_at: Callable[[str], bool]
-    high_watermark: Callable[[PartitionLog], int]
-    replace_checkpoints: Callable[[LogDirectory], None]
-    replaced: Callable[[LogDirectory, PartitionLog], None]
-    directory_failed: Callable[[LogDirectory, str], None]
-    observe: Callable[[ObservedEvent], None]
-
-
+@attrs.define(eq=False, repr=False, kw_only=True)
 class LogRelocation:
     """Manages the moves of one node's logs. Iterating over it yields the moves in progress."""
 
-    def __init__(
-        self,
-        *,
-        disk: Disk,
-        rng: random.Random,
-        placement: LogPlacement,
-        flushes: LogFlushes,
-        removal: LogRemoval,
-        ports: Ports,
-        disabled_rules: Rules,
-    ) -> None:
-        self._disk = disk
-        self._placement = placement
-        self._flushes = flushes
-        self._removal = removal
-        self._ports = ports
-        self._disabled_rules = disabled_rules
-        self._moves = LogMoves(disk, rng, ports.observe)
-        self._replaced: list[tuple[FoundLog, bool]] = []
-        """The superseded logs, each with whether this process has made a complete copy of it."""
+    _disk: Disk
+    _moves: LogMoves
+    _placement: LogPlacement
+    _flushes: LogFlushes
+    _removal: LogRemoval
+    _disabled_rules: Rules
+
+    # The callbacks into the log manager: log lookups, and notifications of a completed move or a failed directory.
+    _log_of: Callable[[PartitionKey], PartitionLog | None]
+    _has_log_at: Callable[[str], bool]
+    _high_watermark: Callable[[PartitionLog], int]
+    _replace_checkpoints: Callable[[LogDirectory], None]
+    _log_replaced: Callable[[LogDirectory, PartitionLog], None]
+    _directory_failed: Callable[[LogDirectory, str], None]
+    _observe: Callable[[ObservedEvent], None]
+
+    _replaced: list[tuple[FoundLog, bool]] = attrs.field(factory=list)
+    """The superseded logs, each with whether this process has made a complete copy of it."""
 
     def __iter__(self) -> Iterator[LogMove]:
         return iter(self._moves)
@@ -106,7 +91,7 @@ class LogRelocation:
         except DiskError as error:
             self._failed(error, target)
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, str(error)) from error
-        begun.copy.on_disk_failure = lambda copy: self._ports.directory_failed(target, copy.offline_reason or "")
+        begun.copy.on_disk_failure = lambda copy: self._directory_failed(target, copy.offline_reason or "")
 
     def restarting_moves(self, copies: Sequence[FoundLog]) -> Generator[int, None, None]:
         """At startup, deletes the copies of unfinished moves and restarts the moves. Raises `DiskError` if a copy cannot be deleted.
@@ -114,7 +99,7 @@ class LogRelocation:
         A copy whose source log is missing, has changed or has a corrupt batch may hold the only remaining data, so it is set aside instead.
         """
         for copy in copies:
-            log = self._ports.log_of(PartitionKey(copy.topic_id, copy.place.partition))
+            log = self._log_of(PartitionKey(copy.topic_id, copy.place.partition))
             if log is not None and not log.damage.needs_scan:
                 yield from _verifying(log)
             if log is None or log.offline_reason is not None or log.damage.needs_scan:
@@ -147,7 +132,7 @@ class LogRelocation:
         try:
             self._removal.set_aside(move.target, move.copy.directory.rpartition("/")[2], str(move.place), why=why)
         except DiskError as error:
-            self._ports.observe(observed("log-not-marked-stray", directory=move.copy.directory, reason=str(error)))
+            self._observe(observed("log-not-marked-stray", directory=move.copy.directory, reason=str(error)))
 
     def forget(self, key: PartitionKey) -> None:
         """Cancels the move of a deleted log."""
@@ -168,7 +153,7 @@ class LogRelocation:
         """Copies one chunk and removes superseded logs. Returns whether the checkpoints should be written."""
         replaced, self._replaced = self._replaced, []
         for old, is_copied in replaced:
-            if old.directory.offline_reason is not None or self._ports.has_log_at(old.path):  # A new log may have taken the name.
+            if old.directory.offline_reason is not None or self._has_log_at(old.path):  # A new log may have taken the name.
                 continue
             if is_copied:
                 self._removal.schedule(old.directory, old.path, old.name, Reason.COPY, due_ms=now_ms + delete_delay_ms)
@@ -200,7 +185,7 @@ class LogRelocation:
     def _failed(self, error: ApiError | DiskError, target: LogDirectory) -> None:
         """Takes offline the directory that the error names, or the target directory if it names none."""
         named = self._placement.containing(error.path) if isinstance(error, DiskError) else None
-        self._ports.directory_failed(named or target, str(error))
+        self._directory_failed(named or target, str(error))
 
     def _replace(self, move: LogMove) -> None:
         """Replaces the log with its copy."""
@@ -214,9 +199,9 @@ class LogRelocation:
             self._disk,
             move,
             name=name,
-            high_watermark=self._ports.high_watermark,
-            replace_checkpoints=self._ports.replace_checkpoints,
-            observe=self._ports.observe,
+            high_watermark=self._high_watermark,
+            replace_checkpoints=self._replace_checkpoints,
+            observe=self._observe,
             disabled_rules=self._disabled_rules,
         )
         old_name = log.directory.rpartition("/")[2]
@@ -225,8 +210,8 @@ class LogRelocation:
         log.offline_reason = MOVED
         for segment in log.segments:
             segment.close()
-        self._ports.observe(observed("log-moved", partition=str(move.place), source=log.directory, target=moved.directory))
-        self._ports.replaced(target, moved)
+        self._observe(observed("log-moved", partition=str(move.place), source=log.directory, target=moved.directory))
+        self._log_replaced(target, moved)
         flush = Flush(directory=target, done=lambda: self._replaced.append((old, not log.damage.may_hide_records)))
         self._flushes.begin(flush, syncs=[f"{moved.directory}/{PARTITION_METADATA_FILE}"])
 

@@ -120,7 +120,7 @@ class LogManager:
         # The verification would find the records that a clean shutdown without an fsync has lost, and so hide that rule's hazard.
         unsafe_trust_logs = not settings.disabled_rules.isdisjoint((Rule.VERIFY_LOGS, Rule.SYNC_BEFORE_MARKER))
         self.verification = LogVerification(
-            self._logs, disk=disk, placement=self.placement, observe=self._emit, is_enabled=not unsafe_trust_logs
+            logs=self._logs, disk=disk, placement=self.placement, observe=self._emit, is_enabled=not unsafe_trust_logs
         )
         self.damaged: dict[PartitionKey, PartitionLog] = {}
         """The logs that have a hole whose loss no operator has accepted."""
@@ -135,8 +135,8 @@ class LogManager:
         self._stopping = False
         self._closed = False
         self.retention = LogRetention(
-            self._logs,
-            self._removal,
+            logs=self._logs,
+            removal=self._removal,
             interval_ms=settings.log_retention_check_interval_ms,
             high_watermark=lambda key: self.high_watermark_of(key),  # noqa: PLW0108 (its owner sets another later)
             observe=self._emit,
@@ -144,7 +144,7 @@ class LogManager:
         )
         """Deletes the segments that exceed the retention time or size."""
         self._checkpoints = LogCheckpoints(
-            self._logs,
+            logs=self._logs,
             disk=disk,
             placement=self.placement,
             flushes=self._flushes,

@@ -35,38 +35,30 @@ RETRY_MS = 60_000
 """The delay before the cleaner retries a log that it failed to clean."""
 
 
+@attrs.define(eq=False, repr=False, kw_only=True)
 class LogCleaner:
     """The log cleaner of one node. `persist` requests an fsync of files, and returns the token that is later passed to `persisted`."""
 
-    def __init__(
-        self,
-        *,
-        disk: Disk,
-        settings: BrokerSettings,
-        disabled_rules: Rules,
-        limit: Callable[[PartitionLog], int],
-        hosts: Callable[[PartitionLog], bool],
-        persist: Callable[[Sequence[str]], int],
-        observe: Callable[[ObservedEvent], None],
-    ) -> None:
-        """`limit` returns the offset (exclusive) below which a log may be cleaned. `hosts` returns whether a log is still in service."""
-        self._disk = disk
-        self._settings = settings
-        self._disabled_rules = disabled_rules
-        self._limit = limit
-        self._hosts = hosts
-        self._persist = persist
-        self._observe = observe
-        self._candidates: dict[PartitionKey, PartitionLog] = {}
-        self._not_before_ms: dict[PartitionKey, int] = {}
-        self._round: CleaningRound | None = None
-        self._steps: Iterator[Step] = iter(())
-        self._waiting_for: int | None = None
-        self._now_ms = 0
-        self._due_ms = NEVER_MS
-        self._began_ms = 0
-        self._last_tick_ms = 0
-        self._last_tick_bytes = 0
+    _disk: Disk
+    _settings: BrokerSettings
+    _disabled_rules: Rules
+    _limit: Callable[[PartitionLog], int]
+    """Returns the offset (exclusive) below which a log may be cleaned."""
+    _hosts: Callable[[PartitionLog], bool]
+    """Returns whether a log is still in service."""
+    _persist: Callable[[Sequence[str]], int]
+    _observe: Callable[[ObservedEvent], None]
+
+    _candidates: dict[PartitionKey, PartitionLog] = attrs.field(factory=dict)
+    _not_before_ms: dict[PartitionKey, int] = attrs.field(factory=dict)
+    _round: CleaningRound | None = None
+    _steps: Iterator[Step] = attrs.field(factory=lambda: iter(()))
+    _waiting_for: int | None = None
+    _now_ms: int = 0
+    _due_ms: int = NEVER_MS
+    _began_ms: int = 0
+    _last_tick_ms: int = 0
+    _last_tick_bytes: int = 0
 
     @property
     def failing_count(self) -> int:

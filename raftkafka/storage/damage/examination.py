@@ -47,7 +47,7 @@ def _examining_once(disk: Disk, log: PartitionLog, last_epochs: dict[LogSegment,
             epoch = last_epochs[segment]
             continue
         scanner = SegmentScanner(
-            segment,
+            segment=segment,
             may_have_gaps=log.has_gaps,
             index_interval_bytes=log.config.index_interval_bytes,
             epoch=epoch,

@@ -133,7 +133,7 @@ class DamagedSegments(StartupScan):
     def _scanner(self, index: int, epoch: int) -> SegmentScanner:
         is_last = index == len(self.segments) - 1
         return SegmentScanner(
-            self.segments[index],
+            segment=self.segments[index],
             may_have_gaps=self._has_gaps,
             index_interval_bytes=self._index_interval_bytes,
             epoch=epoch,

@@ -40,6 +40,7 @@ class SegmentContent:
     index_entries: list[IndexEntry] = attrs.Factory(list)
 
 
+@attrs.define(eq=False, repr=False, kw_only=True)
 class SegmentScanner:
     """Scans one segment. The node may append to the segment between two steps.
 
@@ -48,34 +49,27 @@ class SegmentScanner:
     `stored_epochs` are those of a checkpoint file, which is complete below `stored_end_offset` but may be corrupt itself.
     """
 
-    def __init__(
-        self,
-        segment: LogSegment,
-        *,
-        may_have_gaps: bool,
-        index_interval_bytes: int,
-        epoch: int = NO_EPOCH,
-        following: BatchHeader | None = None,
-        is_open_ended: bool = False,
-        known_epochs: LeaderEpochCache | None = None,
-        stored_epochs: LeaderEpochCache | None = None,
-        stored_end_offset: int = 0,
-    ) -> None:
-        self._segment = segment
-        self._may_have_gaps = may_have_gaps
-        self._index_interval_bytes = index_interval_bytes
-        self._following = following
-        self._is_open_ended = is_open_ended
-        self._known_epochs = known_epochs
-        self._stored_epochs = stored_epochs
-        self._stored_end_offset = stored_end_offset
-        self._content = SegmentContent(end_offset=segment.base_offset, last_epoch=epoch)
-        self._chunk = b""
-        self._chunk_position = 0
-        self._spent_us = 0
-        self._max_timestamp = NO_TIMESTAMP
-        self._max_timestamp_offset = segment.base_offset
-        self._indexed_position = 0
+    _segment: LogSegment
+    _may_have_gaps: bool
+    _index_interval_bytes: int
+    _epoch: int
+    _following: BatchHeader | None
+    _is_open_ended: bool = False
+    _known_epochs: LeaderEpochCache | None = None
+    _stored_epochs: LeaderEpochCache | None = None
+    _stored_end_offset: int = 0
+
+    _content: SegmentContent = attrs.field(init=False)
+    _chunk: bytes = b""
+    _chunk_position: int = 0
+    _spent_us: int = 0
+    _max_timestamp: int = NO_TIMESTAMP
+    _max_timestamp_offset: int = attrs.field(init=False)
+    _indexed_position: int = 0
+
+    def __attrs_post_init__(self) -> None:
+        self._content = SegmentContent(end_offset=self._segment.base_offset, last_epoch=self._epoch)
+        self._max_timestamp_offset = self._segment.base_offset
 
     def scanning(self) -> Generator[int, None, SegmentContent]:
         """Scans the segment in steps. Raises `DiskError`."""

@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping, Sequence
 
+import attrs
+
 from raftkafka.base.disk import Disk
 from raftkafka.storage.bounds_file import LogBounds
 from raftkafka.storage.damage.holes import Hole
@@ -17,45 +19,31 @@ RESTORED_FILE = "restored-segments"
 """The empty file in a partition's directory that stands for `LogDamage.is_restored`."""
 
 
+@attrs.define(eq=False, repr=False)
 class LogDamage:
     """The damage of one log. Its fields keep their initial values as long as only brokers have touched the log's files."""
 
-    __slots__ = (
-        "_accepted",
-        "_directory",
-        "_disk",
-        "_segments",
-        "expected_end_offset",
-        "expected_last_epoch",
-        "holes",
-        "is_restored",
-        "is_unconfirmed",
-        "lost_commits",
-        "needs_examination",
-        "on_change",
-    )
+    _disk: Disk
+    _directory: str
+    _segments: SegmentList
 
-    def __init__(self, disk: Disk, directory: str, segments: SegmentList) -> None:
-        self.holes: Sequence[Hole] = ()
-        """The holes that have offsets above the log start offset, in order. They include the accepted ones."""
-        self.needs_examination = False
-        """Whether a read has found corrupt data, so that the log may have other holes than these."""
-        self.expected_end_offset = 0
-        """If the log has lost its last records, the offset at which it had ended. It is 0 again once the log continues."""
-        self.expected_last_epoch = 0
-        """The leader epoch of the last of those records, or 0 if it is unknown."""
-        self.is_unconfirmed = False
-        """Whether the files are not those that this broker wrote, and the log has neither led nor matched a leader's log since."""
-        self.is_restored = False
-        """Whether an operator has put back segments that this broker had deleted, and no records have been deleted since."""
-        self.lost_commits: Mapping[int, int] = {}
-        """The producer ids of the commit markers that the holes have lost, by the offsets at which readers get them."""
-        self.on_change: Callable[[str | None], None] = _ignore
-        """Called after a change. The argument describes new damage."""
-        self._disk = disk
-        self._directory = directory
-        self._segments = segments
-        self._accepted: Sequence[Hole] = ()
+    holes: Sequence[Hole] = ()
+    """The holes that have offsets above the log start offset, in order. They include the accepted ones."""
+    needs_examination: bool = False
+    """Whether a read has found corrupt data, so that the log may have other holes than these."""
+    expected_end_offset: int = 0
+    """If the log has lost its last records, the offset at which it had ended. It is 0 again once the log continues."""
+    expected_last_epoch: int = 0
+    """The leader epoch of the last of those records, or 0 if it is unknown."""
+    is_unconfirmed: bool = False
+    """Whether the files are not those that this broker wrote, and the log has neither led nor matched a leader's log since."""
+    is_restored: bool = False
+    """Whether an operator has put back segments that this broker had deleted, and no records have been deleted since."""
+    lost_commits: Mapping[int, int] = attrs.field(factory=dict)
+    """The producer ids of the commit markers that the holes have lost, by the offsets at which readers get them."""
+    on_change: Callable[[str | None], None] = lambda reason: None
+    """Called after a change. The argument describes new damage. A log has no listener until the log manager has added it."""
+    _accepted: Sequence[Hole] = ()
 
     @property
     def unaccepted_holes(self) -> list[Hole]:
@@ -185,7 +173,3 @@ class LogDamage:
 
 def _offset_count(holes: Sequence[Hole]) -> int:
     return sum(hole.end_offset - hole.start_offset for hole in holes)
-
-
-def _ignore(reason: str | None) -> None:
-    """Does nothing. A log has no listener until the log manager has added it."""

@@ -14,6 +14,8 @@ from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 
+import attrs
+
 from raftkafka.base.disk import Disk, FileWrite
 from raftkafka.base.errors import DiskError
 from raftkafka.base.ids import PartitionKey, TopicPartition
@@ -31,32 +33,23 @@ MAX_PENDING_WRITES = 4
 """The next checkpoint waits while this many are not yet durable. Otherwise they would pile up on a slow disk, and delay every flush."""
 
 
+@attrs.define(eq=False, repr=False, kw_only=True)
 class LogCheckpoints:
     """Stores the reported high watermarks and writes the checkpoints periodically. Calls `failed` if a write fails."""
 
-    def __init__(
-        self,
-        logs: Mapping[PartitionKey, PartitionLog],
-        *,
-        disk: Disk,
-        placement: LogPlacement,
-        flushes: LogFlushes,
-        retention: LogRetention,
-        interval_ms: int,
-        failed: Callable[[LogDirectory, DiskError], None],
-    ) -> None:
-        self._logs = logs
-        self._disk = disk
-        self._placement = placement
-        self._flushes = flushes
-        self._retention = retention
-        self._interval_ms = interval_ms
-        self._failed = failed
-        self._high_watermarks: dict[PartitionKey, int] = {}
-        self._to_note: deque[PartitionLog] = deque()
-        self._due_ms = NEVER_MS
-        self._now_ms = 0
-        self._pending_count = 0
+    _logs: Mapping[PartitionKey, PartitionLog]
+    _disk: Disk
+    _placement: LogPlacement
+    _flushes: LogFlushes
+    _retention: LogRetention
+    _interval_ms: int
+    _failed: Callable[[LogDirectory, DiskError], None]
+
+    _high_watermarks: dict[PartitionKey, int] = attrs.field(factory=dict)
+    _to_note: deque[PartitionLog] = attrs.field(factory=deque)
+    _due_ms: int = NEVER_MS
+    _now_ms: int = 0
+    _pending_count: int = 0
 
     def high_watermark(self, key: PartitionKey) -> int:
         """Returns the last reported high watermark, or the one loaded from disk, or 0."""

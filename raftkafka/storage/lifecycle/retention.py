@@ -12,6 +12,8 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Mapping
 
+import attrs
+
 from raftkafka.base.errors import ApiError
 from raftkafka.base.ids import PartitionKey
 from raftkafka.base.never import NEVER_MS
@@ -24,30 +26,22 @@ SEGMENTS_PER_STEP = 20
 """A step ends after this many segments, because each one takes several file operations."""
 
 
+@attrs.define(eq=False, repr=False, kw_only=True)
 class LogRetention:
     """The periodic retention check. Calls `on_log_start_moved` for each log whose start offset it advances."""
 
-    def __init__(
-        self,
-        logs: Mapping[PartitionKey, PartitionLog],
-        removal: LogRemoval,
-        *,
-        interval_ms: int,
-        high_watermark: Callable[[PartitionKey], int],
-        observe: Callable[[ObservedEvent], None],
-        report_offline: Callable[[PartitionLog, str], None],
-    ) -> None:
-        self.on_log_start_moved: Callable[[PartitionKey], None] | None = None
-        self.retired: list[PartitionLog] = []
-        """The logs that have expired segments. The owner calls `remove` for them once their new log start offsets are durable."""
-        self._logs = logs
-        self._removal = removal
-        self._interval_ms = interval_ms
-        self._high_watermark = high_watermark
-        self._observe = observe
-        self._report_offline = report_offline
-        self._due_ms = NEVER_MS
-        self._left: deque[PartitionKey] = deque()
+    _logs: Mapping[PartitionKey, PartitionLog]
+    _removal: LogRemoval
+    _interval_ms: int
+    _high_watermark: Callable[[PartitionKey], int]
+    _observe: Callable[[ObservedEvent], None]
+    _report_offline: Callable[[PartitionLog, str], None]
+
+    on_log_start_moved: Callable[[PartitionKey], None] | None = None
+    retired: list[PartitionLog] = attrs.field(factory=list)
+    """The logs that have expired segments. The owner calls `remove` for them once their new log start offsets are durable."""
+    _due_ms: int = NEVER_MS
+    _left: deque[PartitionKey] = attrs.field(factory=deque)
 
     def begin(self) -> None:
         """Schedules the first check, once the logs are loaded."""

@@ -22,6 +22,8 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Mapping
 
+import attrs
+
 from raftkafka.base.disk import Disk, FileWrite
 from raftkafka.base.errors import DiskError
 from raftkafka.base.ids import NO_DIRECTORY_ID, DirectoryId, PartitionKey, TopicPartition
@@ -49,37 +51,30 @@ _INCOMPLETE_STATES = (LogState.INCOMPLETE, LogState.INCOMPLETE_AND_NEEDS_SCAN)
 _SCAN_STATES = (LogState.NEEDS_SCAN, LogState.INCOMPLETE_AND_NEEDS_SCAN)
 
 
+@attrs.define(eq=False, repr=False, kw_only=True)
 class LogVerification:
     """The `log-bounds` files of a node, and the logs that they show to be incomplete."""
 
-    def __init__(
-        self,
-        logs: Mapping[PartitionKey, PartitionLog],
-        *,
-        disk: Disk,
-        placement: LogPlacement,
-        observe: Callable[[ObservedEvent], None],
-        is_enabled: bool,
-    ) -> None:
-        self.incomplete: dict[PartitionKey, None] = {}
-        """The partitions whose logs may lack records, until the controller knows about them."""
-        self.was_killed = False
-        """Whether the previous process left its running marker during this boot."""
-        self.expects_files = False
-        """Whether the previous process was of a release that writes `log-bounds`."""
-        self.is_copy = False
-        """Whether the files are a copy, such as a restored backup."""
-        self.is_live_copy = False
-        """Whether the files were copied while their process ran."""
-        self._logs = logs
-        self._disk = disk
-        self._placement = placement
-        self._observe = observe
-        self._is_enabled = is_enabled
-        self._previous: dict[LogDirectory, RecordedLogs] = {}
-        self._unrecorded: set[LogDirectory] = set()
-        self._files: dict[LogDirectory, BoundsFile] = {}
-        self._lists_all_logs = False
+    _logs: Mapping[PartitionKey, PartitionLog]
+    _disk: Disk
+    _placement: LogPlacement
+    _observe: Callable[[ObservedEvent], None]
+    _is_enabled: bool
+
+    incomplete: dict[PartitionKey, None] = attrs.field(factory=dict)
+    """The partitions whose logs may lack records, until the controller knows about them."""
+    was_killed: bool = False
+    """Whether the previous process left its running marker during this boot."""
+    expects_files: bool = False
+    """Whether the previous process was of a release that writes `log-bounds`."""
+    is_copy: bool = False
+    """Whether the files are a copy, such as a restored backup."""
+    is_live_copy: bool = False
+    """Whether the files were copied while their process ran."""
+    _previous: dict[LogDirectory, RecordedLogs] = attrs.field(factory=dict)
+    _unrecorded: set[LogDirectory] = attrs.field(factory=set)
+    _files: dict[LogDirectory, BoundsFile] = attrs.field(factory=dict)
+    _lists_all_logs: bool = False
 
     # Startup.
 

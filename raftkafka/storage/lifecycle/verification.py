@@ -152,8 +152,6 @@ class LogVerification:
             log.damage.expect_end(expected.bounds)
             log.knows_files = False
             return
-        if _has_newer_epoch_at_end(log, expected):
-            directory.high_watermarks.pop(TopicPartition(log.topic, log.partition), None)  # It belongs to other records.
         if (reason := self._why_incomplete(directory, log, expected)) is not None:
             self.incomplete[log.key] = None
             self._observe(observed("log-incomplete", topic=log.topic, partition=log.partition, reason=reason))
@@ -241,8 +239,9 @@ class LogVerification:
         return FileWrite(directory.file(BOUNDS_FILE), data)
 
     def _why_incomplete(self, directory: LogDirectory, log: PartitionLog, expected: Expectation) -> str | None:
-        """Returns why the log may lack records at its end, or None."""
+        """Returns why the log may lack records at its end, or None. It also records where the log had ended, if that is known."""
         if _has_newer_epoch_at_end(log, expected):
+            directory.high_watermarks.pop(TopicPartition(log.topic, log.partition), None)  # It belongs to other records.
             log.damage.expect_end(expected.bounds)
             return f"the log had ended in leader epoch {expected.bounds.last_epoch}, but has records of a newer one there"
         if expected.knows_start and log.log_end_offset < expected.bounds.end_offset:

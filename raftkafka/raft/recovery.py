@@ -12,6 +12,7 @@ Invariant: the recovered log is a prefix of a log that this node once had.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import closing
 from typing import Any
 
 import attrs
@@ -139,11 +140,8 @@ def kind_of_entries(path: str, number: int) -> EntryKind:
 
 
 def _read_segment(disk: Disk, file: SegmentFile) -> bytes:
-    handle = disk.open(file.path)
-    try:
+    with closing(disk.open(file.path)) as handle:
         return handle.read(0, handle.size_bytes)
-    finally:
-        handle.close()
 
 
 def _begin_segment(log: RecoveredLog, file: SegmentFile) -> None:

@@ -628,10 +628,7 @@ class LogSegment:
     def _derive_max_timestamp(self) -> None:
         last = self.time_index.last()
         self.max_timestamp, self.max_timestamp_offset = last or (NO_TIMESTAMP, self.base_offset)
-        self.first_timestamp = NO_TIMESTAMP
-        for _, header in self.walk():
-            self.first_timestamp = header.max_timestamp
-            break
+        self.first_timestamp = self.first_batch_timestamp()
         # Without a time index, only the batches show the max timestamp. Retention would otherwise delete the segment too early.
         self._note_times_from(0 if last is None else self.offset_index.last_position())
 

@@ -122,8 +122,7 @@ class LogMoves:
         """Abandons a move and deletes the copy."""
         self.end(move)
         self._observe(observed("log-move-aborted", partition=str(move.place), target=move.copy.directory, why=why))
-        for segment in move.copy.segments:
-            segment.close()
+        move.copy.close_files()
         try:
             self._disk.delete(move.copy.directory)
         except DiskError as error:

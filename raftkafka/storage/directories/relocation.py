@@ -127,8 +127,7 @@ class LogRelocation:
                 self._keep(move, why=f"the source directory {directory.path} has failed")
 
     def _keep(self, move: LogMove, *, why: str) -> None:
-        for segment in move.copy.segments:
-            segment.close()
+        move.copy.close_files()
         try:
             self._removal.set_aside(move.target, move.copy.directory.rpartition("/")[2], str(move.place), why=why)
         except DiskError as error:
@@ -208,8 +207,7 @@ class LogRelocation:
         old = FoundLog(directory=self._placement.of(log.key), name=old_name, place=move.place, topic_id=log.topic_id)
         self._moves.end(move)
         log.offline_reason = MOVED
-        for segment in log.segments:
-            segment.close()
+        log.close_files()
         self._observe(observed("log-moved", partition=str(move.place), source=log.directory, target=moved.directory))
         self._log_replaced(target, moved)
         flush = Flush(directory=target, done=lambda: self._replaced.append((old, not log.damage.may_hide_records)))

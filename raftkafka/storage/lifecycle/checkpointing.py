@@ -107,7 +107,7 @@ class LogCheckpoints:
         for _ in range(min(len(self._to_note), LOGS_PER_STEP)):
             log = self._to_note.popleft()
             if self._logs.get(log.key) is log:
-                self._placement.of(log.key).note(log, self.high_watermark(log.key))
+                self.note(self._placement.of(log.key), log)
         if not self._to_note:
             self._replace(now_ms)
 

@@ -15,6 +15,8 @@ from __future__ import annotations
 
 from collections import deque
 
+import attrs
+
 from raftkafka.base.errors import ApiError, CorruptRecord
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
 from raftkafka.base.never import NEVER_MS
@@ -39,70 +41,45 @@ FLUSH_POLL_MS = 5
 LAST_SESSION_EPOCH = 2**31 - 1
 
 
+@attrs.define(eq=False, repr=False)
 class FetchTarget:
     """A followed partition and the state of the last fetch request for it."""
 
-    __slots__ = ("awaits_flush", "backoff_ms", "delayed_until_ms", "in_session", "partition", "request_number", "requested_offset")
-
-    def __init__(self, partition: Partition) -> None:
-        self.partition = partition
-        self.in_session = False
-        self.request_number = NEVER_REQUESTED
-        self.requested_offset = -1
-        self.backoff_ms = FIRST_BACKOFF_MS
-        self.delayed_until_ms = 0  # NEVER_MS means until the metadata changes or the log is flushed.
-        self.awaits_flush = False
+    partition: Partition
+    in_session: bool = False
+    request_number: int = NEVER_REQUESTED
+    requested_offset: int = -1
+    backoff_ms: int = FIRST_BACKOFF_MS
+    delayed_until_ms: int = 0  # NEVER_MS means until the metadata changes or the log is flushed.
+    awaits_flush: bool = False
 
 
+@attrs.define(eq=False, repr=False)
 class LeaderFetcher:
     """The link to one leader broker and the fetch session on it."""
 
-    __slots__ = (
-        "_backoff_ms",
-        "_changed",
-        "_delayed",
-        "_forgotten",
-        "_generation",
-        "_in_flight",
-        "_leader_declined_session",
-        "_link_open",
-        "_link_retry_ms",
-        "_link_wanted",
-        "_next_delay_end_ms",
-        "_next_request",
-        "_replicas",
-        "_response_deadline_ms",
-        "_session_epoch",
-        "_session_id",
-        "_settings",
-        "_throttle",
-        "_urgent",
-        "leader_id",
-        "targets",
-    )
+    leader_id: NodeId
+    _replicas: Replicas
+    _settings: BrokerSettings
+    _throttle: FollowerThrottle
 
-    def __init__(self, leader_id: NodeId, replicas: Replicas, settings: BrokerSettings) -> None:
-        self.leader_id = leader_id
-        self.targets: dict[PartitionKey, FetchTarget] = {}
-        self._replicas = replicas
-        self._settings = settings
-        self._changed: dict[PartitionKey, None] = {}
-        self._forgotten: dict[PartitionKey, None] = {}
-        self._delayed: dict[PartitionKey, None] = {}
-        self._next_delay_end_ms = NEVER_MS
-        self._in_flight: deque[tuple[int, int]] = deque()  # (session generation, request number)
-        self._next_request = 0
-        self._generation = 0
-        self._link_open = False
-        self._link_wanted = False
-        self._link_retry_ms = 0
-        self._backoff_ms = FIRST_BACKOFF_MS
-        self._response_deadline_ms = NEVER_MS
-        self._session_id = NO_SESSION
-        self._session_epoch = INITIAL_EPOCH
-        self._leader_declined_session = False
-        self._urgent = False
-        self._throttle = FollowerThrottle(replicas)
+    targets: dict[PartitionKey, FetchTarget] = attrs.field(factory=dict)
+    _changed: dict[PartitionKey, None] = attrs.field(factory=dict)
+    _forgotten: dict[PartitionKey, None] = attrs.field(factory=dict)
+    _delayed: dict[PartitionKey, None] = attrs.field(factory=dict)
+    _next_delay_end_ms: int = NEVER_MS
+    _in_flight: deque[tuple[int, int]] = attrs.field(factory=deque)  # (session generation, request number)
+    _next_request: int = 0
+    _generation: int = 0
+    _link_open: bool = False
+    _link_wanted: bool = False
+    _link_retry_ms: int = 0
+    _backoff_ms: int = FIRST_BACKOFF_MS
+    _response_deadline_ms: int = NEVER_MS
+    _session_id: int = NO_SESSION
+    _session_epoch: int = INITIAL_EPOCH
+    _leader_declined_session: bool = False
+    _urgent: bool = False
 
     def add(self, partition: Partition) -> None:
         """Starts fetching the partition from its log end offset. Also called when its leader epoch changes."""
@@ -409,7 +386,7 @@ class FetcherPool:
         self._deadline_ms = None
         fetcher = self._fetchers.get(leader_id)
         if fetcher is None:
-            fetcher = self._fetchers[leader_id] = LeaderFetcher(leader_id, self._replicas, self._settings)
+            fetcher = self._fetchers[leader_id] = LeaderFetcher(leader_id, self._replicas, self._settings, FollowerThrottle(self._replicas))
         return fetcher
 
     def fetched_from(self, key: PartitionKey) -> list[NodeId]:

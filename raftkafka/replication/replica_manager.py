@@ -105,9 +105,9 @@ class ReplicaManager:
         self._fetchers = FetcherPool(self._replicas, settings)
         self._proposals = IsrProposals(self._replicas)
         self._transitions = Transitions(
-            self._replicas,
-            logs,
-            topic_config,
+            replicas=self._replicas,
+            logs=logs,
+            topic_config=topic_config,
             acknowledgements=self._acknowledgements,
             deletions=self._deletions,
             fetchers=self._fetchers,

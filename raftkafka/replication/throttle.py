@@ -16,6 +16,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+import attrs
+
 from raftkafka.base.ids import NodeId
 from raftkafka.base.never import NEVER_MS
 from raftkafka.metadata.configs import CLUSTER_DEFAULT, ConfigsImage, ResourceType
@@ -33,38 +35,32 @@ Throttled = frozenset[int] | None
 """The throttled partitions of a topic. None means all partitions."""
 
 
+@attrs.define(eq=False, repr=False)
 class ByteRate:
     """A token bucket for a byte rate. The balance grows with time, and may go negative by one batch."""
 
-    __slots__ = ("_balance", "_limit", "_since_ms")
-
-    def __init__(self) -> None:
-        self._limit = NO_LIMIT
-        self._balance = 0  # In thousandths of a byte, so that each millisecond adds a whole number.
-        self._since_ms = 0
-
-    @property
-    def limit(self) -> int:
-        """The rate in bytes per second, or `NO_LIMIT`."""
-        return self._limit
+    limit: int = NO_LIMIT
+    """The rate in bytes per second, or `NO_LIMIT`. Only `set_limit` may change it."""
+    _balance: int = 0  # In thousandths of a byte, so that each millisecond adds a whole number.
+    _since_ms: int = 0
 
     def set_limit(self, limit: int, now_ms: int) -> None:
         """Changes the rate and resets the balance."""
-        if limit != self._limit:
-            self._limit = limit
+        if limit != self.limit:
+            self.limit = limit
             self._balance = 0
             self._since_ms = now_ms
 
     def available(self, now_ms: int) -> int:
         """Returns how many bytes may be sent now. Zero or less means none."""
-        if self._limit == NO_LIMIT:
+        if self.limit == NO_LIMIT:
             return NO_LIMIT
         self._grow(now_ms)
         return -(-self._balance // MS_PER_SECOND) if self._balance > 0 else self._balance // MS_PER_SECOND
 
     def spend(self, size_bytes: int, now_ms: int) -> None:
         """Deducts transferred bytes from the balance."""
-        if self._limit != NO_LIMIT:
+        if self.limit != NO_LIMIT:
             self._grow(now_ms)
             self._balance -= size_bytes * MS_PER_SECOND
 
@@ -72,42 +68,30 @@ class ByteRate:
         """Returns the earliest time at which the balance is positive."""
         if self.available(now_ms) > 0:
             return now_ms
-        if self._limit <= 0:
+        if self.limit <= 0:
             return NEVER_MS
-        return now_ms + 1 + -self._balance // self._limit
+        return now_ms + 1 + -self._balance // self.limit
 
     def _grow(self, now_ms: int) -> None:
-        grown = self._balance + self._limit * (now_ms - self._since_ms)
-        self._balance = min(grown, self._limit * BURST_MS)
+        grown = self._balance + self.limit * (now_ms - self._since_ms)
+        self._balance = min(grown, self.limit * BURST_MS)
         self._since_ms = now_ms
 
 
+@attrs.define(eq=False, repr=False)
 class ReplicationThrottle:
     """The replication throttles of one broker. The replica manager keeps `now_ms` up to date."""
 
-    __slots__ = (
-        "_follower_topics",
-        "_leader_topics",
-        "_node_id",
-        "follower",
-        "leader",
-        "limits_follower",
-        "limits_leader",
-        "now_ms",
-        "read_bytes",
-    )
-
-    def __init__(self, node_id: NodeId) -> None:
-        self._node_id = node_id
-        self._leader_topics: dict[str, Throttled] = {}
-        self._follower_topics: dict[str, Throttled] = {}
-        self.leader = ByteRate()
-        self.follower = ByteRate()
-        self.limits_leader = False
-        self.limits_follower = False
-        self.now_ms = 0
-        self.read_bytes = 0
-        """The bytes read for a throttled follower in the response being built. They are charged only if the response is sent."""
+    _node_id: NodeId
+    _leader_topics: dict[str, Throttled] = attrs.field(factory=dict)
+    _follower_topics: dict[str, Throttled] = attrs.field(factory=dict)
+    leader: ByteRate = attrs.field(factory=ByteRate)
+    follower: ByteRate = attrs.field(factory=ByteRate)
+    limits_leader: bool = False
+    limits_follower: bool = False
+    now_ms: int = 0
+    read_bytes: int = 0
+    """The bytes read for a throttled follower in the response being built. They are charged only if the response is sent."""
 
     def configure(self, configs: ConfigsImage, resource_type: int, name: str, now_ms: int) -> None:
         """Applies changed topic or broker configs."""

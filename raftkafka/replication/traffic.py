@@ -40,41 +40,28 @@ class CountedTraffic:
     rest: tuple[int, ...] = ()
 
 
+@attrs.define(eq=False, repr=False)
 class TrafficMeter:
     """The traffic counters of one broker. `busy` holds the partitions that have had traffic since the last `take`."""
 
-    __slots__ = (
-        "_since_ms",
-        "_taken_ms",
-        "_unreported",
-        "busy",
-        "joining",
-        "last_busy_ms",
-        "moved_in_bytes",
-        "moved_out_bytes",
-        "rejected_bytes",
-        "rejections",
-        "replicated_in_bytes",
-        "replicated_out_bytes",
-    )
-
-    def __init__(self) -> None:
-        self.busy: dict[Partition, None] = {}
-        self._unreported: dict[Partition, tuple[int, int, int]] = {}
-        self._since_ms: int | None = None
-        self._taken_ms = 0
-        self.last_busy_ms = 0
-        """The time of the last `take` that found traffic."""
-        self.replicated_in_bytes = self.replicated_out_bytes = 0
-        """The bytes that this broker has fetched from leaders and sent to followers since it started."""
-        self.moved_in_bytes = self.moved_out_bytes = 0
-        """The share of the replicated bytes that went to replicas being added by a reassignment."""
-        self.joining: dict[Partition, tuple[NodeId, ...]] = {}
-        """The partitions that are being reassigned, with the brokers that are gaining a replica."""
-        self.rejections: Counter[BatchDefect] = Counter()
-        """The number of rejected records, by kind of defect."""
-        self.rejected_bytes = 0
-        """The total size of the batches that were rejected as too large."""
+    busy: dict[Partition, None] = attrs.field(factory=dict)
+    _unreported: dict[Partition, tuple[int, int, int]] = attrs.field(factory=dict)
+    _since_ms: int | None = None
+    _taken_ms: int = 0
+    last_busy_ms: int = 0
+    """The time of the last `take` that found traffic."""
+    replicated_in_bytes: int = 0
+    replicated_out_bytes: int = 0
+    """The bytes that this broker has fetched from leaders and sent to followers since it started."""
+    moved_in_bytes: int = 0
+    moved_out_bytes: int = 0
+    """The share of the replicated bytes that went to replicas being added by a reassignment."""
+    joining: dict[Partition, tuple[NodeId, ...]] = attrs.field(factory=dict)
+    """The partitions that are being reassigned, with the brokers that are gaining a replica."""
+    rejections: Counter[BatchDefect] = attrs.field(factory=Counter)
+    """The number of rejected records, by kind of defect."""
+    rejected_bytes: int = 0
+    """The total size of the batches that were rejected as too large."""
 
     def leadership_gained(self, partition: Partition, now_ms: int) -> None:
         """Resets the partition's counters when this broker becomes its leader."""

@@ -15,6 +15,8 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Mapping
 
+import attrs
+
 from raftkafka.base.errors import ApiError, DiskError
 from raftkafka.base.ids import NO_NODE, PartitionKey, TopicId
 from raftkafka.base.observed import observed
@@ -50,37 +52,27 @@ CHECK_US = 1
 TopicConfig = Callable[[MetadataImage, str], LogConfig]
 
 
+@attrs.define(eq=False, repr=False, kw_only=True)
 class Transitions:
     """Applies metadata to the hosted partitions."""
 
-    def __init__(
-        self,
-        replicas: Replicas,
-        logs: Logs,
-        topic_config: TopicConfig,
-        *,
-        acknowledgements: Acknowledgements,
-        deletions: DeleteRecordsService,
-        fetchers: FetcherPool,
-        scheduler: CooperativeScheduler,
-        lag_max_ms: int,
-    ) -> None:
-        self.wall_clock_offset_ms = 0
-        """The wall clock time minus `now_ms`, as of the latest tick."""
-        self._replicas = replicas
-        self._logs = logs
-        self._topic_config = topic_config
-        self._acknowledgements = acknowledgements
-        self._deletions = deletions
-        self._fetchers = fetchers
-        self._lag_max_ms = lag_max_ms
-        self._scheduler = scheduler
-        self._pending: deque[Generator[int, None, None]] = deque()
-        """The metadata changes that are not yet applied, oldest first."""
-        self._running = False
-        self._spent_us = 0
-        self._suppressed_events: dict[str, int] = {}
-        self._now_ms = 0
+    _replicas: Replicas
+    _logs: Logs
+    _topic_config: TopicConfig
+    _acknowledgements: Acknowledgements
+    _deletions: DeleteRecordsService
+    _fetchers: FetcherPool
+    _scheduler: CooperativeScheduler
+    _lag_max_ms: int
+
+    wall_clock_offset_ms: int = 0
+    """The wall clock time minus `now_ms`, as of the latest tick."""
+    _pending: deque[Generator[int, None, None]] = attrs.field(factory=deque)
+    """The metadata changes that are not yet applied, oldest first."""
+    _running: bool = False
+    _spent_us: int = 0
+    _suppressed_events: dict[str, int] = attrs.field(factory=dict)
+    _now_ms: int = 0
 
     @property
     def unfinished(self) -> bool:

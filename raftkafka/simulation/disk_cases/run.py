@@ -27,7 +27,7 @@ from raftkafka.simulation.disk_cases.cases import (
     Stop,
     Write,
 )
-from raftkafka.simulation.disk_cases.checks import Checks
+from raftkafka.simulation.disk_cases.checks import check_open_transactions, check_reads, check_served, check_start_offsets
 from raftkafka.simulation.disk_cases.ledger import readable_ids
 from raftkafka.simulation.disk_cases.producers import ProducerFailed
 from raftkafka.simulation.disk_cases.recovery import INVARIANT as RECOVERY_WORKS
@@ -48,7 +48,6 @@ class CaseRun:
 
     def __init__(self, case: Case, runtime: Runtime) -> None:
         self.cluster = CaseCluster(case, runtime)
-        self._checks = Checks(self.cluster)
         self._case = self.cluster.case
         self._ledger = self.cluster.ledger
         self._runtime = self.cluster.runtime
@@ -94,7 +93,7 @@ class CaseRun:
     def _recover_and_check(self) -> None:
         self.recover()
         if not any(map(self.cluster.may_have_lost, TOPICS)):
-            self._checks.check_open_transactions()
+            check_open_transactions(self.cluster)
         self._restart_if_damage_is_unnoticed()
         if self.cluster.may_have_lost(TRANSACTION_STATE):
             self._ledger.forget_open_transactions()
@@ -115,8 +114,8 @@ class CaseRun:
             self._ledger.accept_loss(logs[leader], after_damage=after_damage[leader])
             # A follower that waits for the consent is not in sync. The high watermark may then stay below acknowledged records.
             is_below_min_isr = len(partitions_in(self.cluster.wire.metadata(leader))[topic].isr_nodes) < self._case.min_isr
-            self._checks.check_served(
-                "before the consent", patience_ms=GLANCE_MS, may_end_early=leader_may_lack_records and is_below_min_isr
+            check_served(
+                self.cluster, "before the consent", patience_ms=GLANCE_MS, may_end_early=leader_may_lack_records and is_below_min_isr
             )
         leader = self.cluster.operator.elect_unclean(topic)
         self.cluster.consents.append(topic)
@@ -230,7 +229,7 @@ class CaseRun:
             self._abort_hanging_transactions()
             self._check_reads(f"when node {node_id} leads after a restart")
         if not (self._case.has_power_failure or self.cluster.may_expire_again):
-            self._checks.check_start_offsets()
+            check_start_offsets(self.cluster)
 
     def _check_reads(self, when: str, *, has_open_transactions: bool = False) -> None:
         """Lets the leaders find their corrupt batches, recovers from those too, and checks the disks and both kinds of consumer."""
@@ -240,7 +239,7 @@ class CaseRun:
             if not reading.stuck and not self._admin.problem():
                 break
             self.recover()
-        self._checks.check_reads(when, has_open_transactions=has_open_transactions)
+        check_reads(self.cluster, when, has_open_transactions=has_open_transactions)
 
     def _perform_any(self, step: Step) -> None:
         if step is Action.RECOVER:

@@ -12,10 +12,9 @@ from raftkafka.cluster.elastic.describe import describe_cluster, raise_on_error
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, NodeLayout
 from raftkafka.cluster.view import ClusterView
-from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, Listener
 from raftkafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest
 from raftkafka.tools.command_line.properties_file import read_properties
-from raftkafka.tools.controller_file import read_controller_file
+from raftkafka.tools.controller_file import add_voter_request
 
 VOTE_TIMEOUT_S = 30.0
 _POLL_S = 0.1
@@ -23,20 +22,13 @@ _POLL_S = 0.1
 
 async def add_voter(client: ClusterClient, node: NodeLayout) -> None:
     """Promotes an observing controller to a voter, unless it has already joined automatically."""
-    controller = read_controller_file(read_properties(str(node.properties_path)))
+    request = add_voter_request(read_properties(str(node.properties_path)), timeout_ms=int(1000 * VOTE_TIMEOUT_S))
     view = await describe_cluster(client)
     directory_id = view.quorum.voters.get(node.node_id)
-    if directory_id == controller.directory_id:
+    if directory_id == request.voter_directory_id:
         return
     if directory_id is not None:
         await _remove(client, node.node_id, directory_id)
-    request = AddRaftVoterRequest(
-        cluster_id=None,
-        timeout_ms=int(1000 * VOTE_TIMEOUT_S),
-        voter_id=controller.node_id,
-        voter_directory_id=controller.directory_id,
-        listeners=[Listener(name=each.name, host=each.host, port=each.port) for each in controller.endpoints],
-    )
     response = await client.send_to_controller(request, timeout_s=VOTE_TIMEOUT_S)
     if response.error_code != ErrorCode.DUPLICATE_VOTER:
         raise_on_error(response.error_code, response.error_message)

@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from pathlib import Path
 
-import attrs
-
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.base.formats import NewerFormat
 from raftkafka.base.ids import ZERO_ID
 from raftkafka.broker.config.properties import split_paths
+from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, Listener
 from raftkafka.storage.directories.meta_properties import META_PROPERTIES_FILE, decode_meta_properties
 from raftkafka.tools.errors import ToolError
 from raftkafka.tools.java.numbers import parse_integer
@@ -18,31 +17,22 @@ from raftkafka.tools.java.numbers import parse_integer
 _NO_CONTROLLER_FILE = "file. Is this a valid controller configuration file?"
 
 
-@attrs.frozen(kw_only=True)
-class Endpoint:
-    """The name and address of a controller listener."""
+def add_voter_request(settings: Mapping[str, str], *, timeout_ms: int) -> AddRaftVoterRequest:
+    """Returns the request that makes the controller with these configs a voter.
 
-    name: str
-    host: str
-    port: int
-
-
-@attrs.frozen(kw_only=True)
-class ControllerFile:
-    """The controller that a properties file describes."""
-
-    node_id: int
-    directory_id: bytes
-    endpoints: tuple[Endpoint, ...]
-
-
-def read_controller_file(settings: Mapping[str, str]) -> ControllerFile:
-    """Returns the controller that the configs describe. Raises `ToolError` if it is no controller or its directory is not formatted."""
+    Raises `ToolError` if the node is no controller or its directory is not formatted.
+    """
     node_id = _node_id(settings)
     directory = settings.get("metadata.log.dir") or next(iter(split_paths(settings.get("log.dirs", ""))), "")
     if not directory:
         raise ToolError("Neither metadata.log.dir nor log.dirs were found. Is this a valid controller configuration file?")
-    return ControllerFile(node_id=node_id, directory_id=_directory_id(directory), endpoints=_endpoints(settings))
+    return AddRaftVoterRequest(
+        cluster_id=None,
+        timeout_ms=timeout_ms,
+        voter_id=node_id,
+        voter_directory_id=_directory_id(directory),
+        listeners=_endpoints(settings),
+    )
 
 
 def _node_id(settings: Mapping[str, str]) -> int:
@@ -69,7 +59,7 @@ def _directory_id(directory: str) -> bytes:
     return meta.directory_id
 
 
-def _endpoints(settings: Mapping[str, str]) -> tuple[Endpoint, ...]:
+def _endpoints(settings: Mapping[str, str]) -> list[Listener]:
     by_name = {
         endpoint.name: endpoint for key in ("listeners", "advertised.listeners") for endpoint in _parse_listeners(settings.get(key, ""))
     }
@@ -81,15 +71,15 @@ def _endpoints(settings: Mapping[str, str]) -> tuple[Endpoint, ...]:
         if name not in by_name:
             raise ToolError(f"Cannot find information about controller listener name: {name}")
         found.append(by_name[name])
-    return tuple(found)
+    return found
 
 
-def _parse_listeners(text: str) -> list[Endpoint]:
+def _parse_listeners(text: str) -> list[Listener]:
     endpoints = []
     for part in filter(None, (each.strip() for each in text.split(","))):
         name, _, address = part.partition("://")
         host, _, port = address.rpartition(":")
         if not port.isdecimal():
             raise ToolError(f"Unable to parse {part} to a broker endpoint")
-        endpoints.append(Endpoint(name=name.upper(), host=host.strip("[]") or "localhost", port=int(port)))
+        endpoints.append(Listener(name=name.upper(), host=host.strip("[]") or "localhost", port=int(port)))
     return endpoints

@@ -17,7 +17,7 @@ from pathlib import Path
 from raftkafka.base.ids import ZERO_ID, id_to_text
 from raftkafka.base.tables import aligned
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, Listener
+from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest
 from raftkafka.protocol.messages.describe_quorum import (
     DescribeQuorumRequest,
     DescribeQuorumResponse,
@@ -30,7 +30,7 @@ from raftkafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest
 from raftkafka.tools.admin import run_admin
 from raftkafka.tools.command_line.properties_file import read_properties
 from raftkafka.tools.command_line.subcommands import CommandParser
-from raftkafka.tools.controller_file import ControllerFile, read_controller_file
+from raftkafka.tools.controller_file import add_voter_request
 from raftkafka.tools.errors import ToolError
 from raftkafka.tools.java.errors import errors_by_name, raise_for_error
 
@@ -203,19 +203,12 @@ def _time_text(timestamp_ms: int, now_ms: int, *, human_readable: bool) -> str:
 def _add_controller(bootstrap: str, settings: dict[str, str], given: argparse.Namespace) -> int:
     if given.command_config is None:
         raise ToolError("You must supply the configuration file of the controller you are adding when using add-controller.")
-    controller: ControllerFile = read_controller_file(settings)
+    request = add_voter_request(settings, timeout_ms=_TIMEOUT_MS)
     if not given.dry_run:
-        request = AddRaftVoterRequest(
-            cluster_id=None,
-            timeout_ms=_TIMEOUT_MS,
-            voter_id=controller.node_id,
-            voter_directory_id=controller.directory_id,
-            listeners=[Listener(name=each.name, host=each.host, port=each.port) for each in controller.endpoints],
-        )
         _change_voters(bootstrap, settings, request)
-    named = ", ".join(f"{each.name}://{_bracketed(each.host)}:{each.port}" for each in controller.endpoints)
+    named = ", ".join(f"{each.name}://{_bracketed(each.host)}:{each.port}" for each in request.listeners)
     verb = "DRY RUN of adding" if given.dry_run else "Added"
-    print(f"{verb} controller {controller.node_id} with directory id {id_to_text(controller.directory_id)} and endpoints: {named}")
+    print(f"{verb} controller {request.voter_id} with directory id {id_to_text(request.voter_directory_id)} and endpoints: {named}")
     return 0
 
 

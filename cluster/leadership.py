@@ -8,20 +8,19 @@ from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.cluster.elastic.reassignment import elect_preferred, reassignable_topics
 from raftkafka.cluster.layout import ClusterError
+from raftkafka.metadata.configs import ResourceType
 from raftkafka.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
 )
 from raftkafka.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
-from raftkafka.protocol.messages.incremental_alter_configs import AlterableConfig, AlterConfigsResource, IncrementalAlterConfigsRequest
 from raftkafka.protocol.messages.list_partition_reassignments import ListPartitionReassignmentsRequest, OngoingPartitionReassignment
 from raftkafka.tools.java.errors import raise_for_error
+from raftkafka.tools.reassign_partitions.throttles import change_configs
 
 CHANGE_TIMEOUT_MS = 10_000
 _UNCLEAN = 1
-_TOPIC = 2
 _DYNAMIC_TOPIC_CONFIG = 1
-_SET, _DELETE = 0, 1
 
 
 async def make_leader(cluster: ClusterClient, where: TopicPartition, node_id: int) -> None:
@@ -67,7 +66,7 @@ async def elect_unclean(cluster: ClusterClient, where: TopicPartition) -> None:
 
 async def own_topic_config(cluster: ClusterClient, topic: str, key: str) -> str | None:
     """Returns the value that a topic has set for a config, or None if it uses the default."""
-    resource = DescribeConfigsResource(resource_type=_TOPIC, resource_name=topic, configuration_keys=[key])
+    resource = DescribeConfigsResource(resource_type=ResourceType.TOPIC, resource_name=topic, configuration_keys=[key])
     (result,) = (await cluster.send(DescribeConfigsRequest(resources=[resource]))).results
     raise_for_error(result.error_code, result.error_message)
     return next((str(each.value) for each in result.configs if each.config_source == _DYNAMIC_TOPIC_CONFIG), None)
@@ -75,7 +74,4 @@ async def own_topic_config(cluster: ClusterClient, topic: str, key: str) -> str 
 
 async def set_topic_config(cluster: ClusterClient, topic: str, key: str, value: str | None) -> None:
     """Sets a topic's config, or deletes it if `value` is None."""
-    change = AlterableConfig(name=key, config_operation=_DELETE if value is None else _SET, value=value)
-    resource = AlterConfigsResource(resource_type=_TOPIC, resource_name=topic, configs=[change])
-    (result,) = (await cluster.send_to_controller(IncrementalAlterConfigsRequest(resources=[resource]))).responses
-    raise_for_error(result.error_code, result.error_message)
+    await change_configs(cluster, ResourceType.TOPIC, topic, {key: value})

@@ -12,6 +12,7 @@ import attrs
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
+from raftkafka.metadata.configs import ResourceType
 from raftkafka.protocol.messages.incremental_alter_configs import AlterableConfig, AlterConfigsResource, IncrementalAlterConfigsRequest
 from raftkafka.tools.java.errors import raise_for_error, response_error
 from raftkafka.tools.java.order import in_hash_map_order, integer_hash, string_hash
@@ -22,7 +23,6 @@ _FOLLOWER_RATE = "follower.replication.throttled.rate"
 _LOG_DIRS_RATE = "replica.alter.log.dirs.io.max.bytes.per.second"
 _LEADER_REPLICAS = "leader.replication.throttled.replicas"
 _FOLLOWER_REPLICAS = "follower.replication.throttled.replicas"
-_TOPIC, _BROKER = 2, 4
 _SET, _DELETE = 0, 1
 
 
@@ -58,9 +58,9 @@ async def throttle_moves(cluster: ClusterClient, moves: Mapping[TopicPartition, 
         leaders.setdefault(topic, []).extend(f"{partition}:{broker_id}" for broker_id in move.sources)
         followers.setdefault(topic, []).extend(f"{partition}:{broker_id}" for broker_id in move.destinations)
     for topic in leaders:
-        await _change(
+        await change_configs(
             cluster,
-            _TOPIC,
+            ResourceType.TOPIC,
             topic,
             {_LEADER_REPLICAS: ",".join(sorted(leaders[topic])), _FOLLOWER_REPLICAS: ",".join(sorted(followers[topic]))},
         )
@@ -85,7 +85,7 @@ async def clear_throttles(cluster: ClusterClient, partitions: Sequence[tuple[Top
     topics = in_hash_map_order([partition.topic for partition, _ in partitions], string_hash)
     print(f"Clearing topic-level throttles on topic{_plural(topics)} {','.join(topics)}")
     for topic in topics:
-        await _change(cluster, _TOPIC, topic, {_LEADER_REPLICAS: None, _FOLLOWER_REPLICAS: None})
+        await change_configs(cluster, ResourceType.TOPIC, topic, {_LEADER_REPLICAS: None, _FOLLOWER_REPLICAS: None})
 
 
 def _plural(values: Sequence[object]) -> str:
@@ -98,15 +98,14 @@ async def _change_brokers(cluster: ClusterClient, brokers: Sequence[int], values
     for broker_id in brokers:
         if broker_id not in alive:
             raise response_error(ErrorCode.REQUEST_TIMED_OUT, f"Broker {broker_id} is not alive, so its throttles cannot be changed.")
-        await _change(cluster, _BROKER, str(broker_id), values, through=broker_id)
+        await change_configs(cluster, ResourceType.BROKER, str(broker_id), values)
 
 
-async def _change(
-    cluster: ClusterClient, resource_type: int, name: str, values: Mapping[str, str | None], *, through: int | None = None
-) -> None:
+async def change_configs(cluster: ClusterClient, resource_type: ResourceType, name: str, values: Mapping[str, str | None]) -> None:
+    """Sets configs of a topic or a broker. The value None deletes a config."""
     configs = [AlterableConfig(name=key, config_operation=_DELETE if value is None else _SET, value=value) for key, value in values.items()]
     resource = AlterConfigsResource(resource_type=resource_type, resource_name=name, configs=configs)
     request = IncrementalAlterConfigsRequest(resources=[resource])
-    response = await (cluster.send_to_controller(request) if through is None else cluster.send(request, through))
+    response = await (cluster.send(request, int(name)) if resource_type is ResourceType.BROKER else cluster.send_to_controller(request))
     for result in response.responses:
         raise_for_error(result.error_code, result.error_message)

@@ -14,8 +14,8 @@ from raftkafka.protocol.messages.alter_partition_reassignments import (
 )
 from raftkafka.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
-from raftkafka.protocol.messages.list_partition_reassignments import ListPartitionReassignmentsRequest, OngoingPartitionReassignment
 from raftkafka.tools.java.errors import raise_for_error
+from raftkafka.tools.reassign_partitions.cluster_state import partition_reassignments
 from raftkafka.tools.reassign_partitions.throttles import change_configs
 
 CHANGE_TIMEOUT_MS = 10_000
@@ -46,16 +46,9 @@ async def assign_and_elect(cluster: ClusterClient, replicas: Mapping[TopicPartit
 async def reassignment_targets(cluster: ClusterClient) -> dict[TopicPartition, tuple[int, ...]]:
     """Returns the replicas that each partition with an ongoing reassignment will have when that has completed."""
     return {
-        partition: tuple(node_id for node_id in reassignment.replicas if node_id not in reassignment.removing_replicas)
-        for partition, reassignment in (await ongoing_reassignments(cluster)).items()
+        partition: tuple(node_id for node_id in reassignment.replicas if node_id not in reassignment.removing)
+        for partition, reassignment in (await partition_reassignments(cluster)).items()
     }
-
-
-async def ongoing_reassignments(cluster: ClusterClient) -> dict[TopicPartition, OngoingPartitionReassignment]:
-    """Returns the reassignments that have not completed yet."""
-    ongoing = await cluster.send_to_controller(ListPartitionReassignmentsRequest(topics=None))
-    raise_for_error(ongoing.error_code, ongoing.error_message)
-    return {TopicPartition(topic.name, each.partition_index): each for topic in ongoing.topics for each in topic.partitions}
 
 
 async def elect_unclean(cluster: ClusterClient, where: TopicPartition) -> None:

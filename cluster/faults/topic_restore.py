@@ -52,14 +52,14 @@ def await_reassignments(cluster: Admin, undo: Undo, *, halted: frozenset[int], t
 
     It does not wait if one of them needs a node that is `halted`.
     """
-    from raftkafka.cluster import leadership
+    from raftkafka.tools.reassign_partitions.cluster_state import partition_reassignments
 
     deadline = time.monotonic() + timeout_s
     restored = {(original.topic_id, original.partition) for original in undo.replicas}
     while restored:
-        ongoing = cluster.admin(leadership.ongoing_reassignments)
+        ongoing = cluster.admin(partition_reassignments)
         pending = [each for each in cluster.view().partitions if each.id in ongoing and (each.topic_id.hex(), each.partition) in restored]
-        is_blocked = any(halted.issuperset(each.awaited) or halted.intersection(ongoing[each.id].adding_replicas) for each in pending)
+        is_blocked = any(halted.issuperset(each.awaited) or halted.intersection(ongoing[each.id].adding) for each in pending)
         if not pending or is_blocked or time.monotonic() > deadline:
             return [each.id for each in pending]
         time.sleep(POLL_S)

@@ -48,14 +48,13 @@ def _parser() -> CommandParser:
         examples=("kafka-cluster.sh cluster-id --bootstrap-server localhost:9092",),
         help_exit_code=1,
     )
-    commands = parser.commands()
     for name, help_text in (
         ("cluster-id", "Print the cluster id."),
         ("unregister", "Remove a broker's registration from the cluster."),
         ("list-endpoints", "List the endpoints of the brokers or controllers."),
     ):
         extra = " --id 4" if name == "unregister" else ""
-        command = commands.add(name, help_text, examples=(f"kafka-cluster.sh {name} --bootstrap-server localhost:9092{extra}",))
+        command = parser.add_command(name, help_text, examples=(f"kafka-cluster.sh {name} --bootstrap-server localhost:9092{extra}",))
         where = command.add_mutually_exclusive_group(required=True)
         where.add_argument("--bootstrap-server", "-b", metavar="HOST:PORT,...", help="Brokers to connect to.")
         where.add_argument("--bootstrap-controller", "-C", metavar="HOST:PORT,...", help="Controllers to connect to.")

@@ -70,23 +70,22 @@ def _parser() -> CommandParser:
     where.add_argument("--bootstrap-server", metavar="HOST:PORT,...", help="Brokers to connect to.")
     where.add_argument("--bootstrap-controller", metavar="HOST:PORT,...", help="Controllers to connect to.")
     parser.add_argument("--command-config", metavar="FILE", help="A properties file with admin client configs.")
-    commands = parser.commands()
-    commands.add("describe", "Print the supported and finalized level of each feature.")
+    parser.add_command("describe", "Print the supported and finalized level of each feature.")
     for name, help_text in (("upgrade", "Raise feature levels."), ("downgrade", "Lower feature levels.")):
-        changing = commands.add(
+        changing = parser.add_command(
             name, help_text, examples=(f"kafka-features.sh --bootstrap-server localhost:9092 {name} --feature group.version=1",)
         )
         changing.add_argument("--metadata", metavar="RELEASE", help=f"DEPRECATED: the metadata version to {name} to, such as 3.3-IV3.")
         changing.add_argument("--release-version", metavar="RELEASE", help="Set all features to the levels of this release.")
         _add_changes(changing, unsafe=name == "downgrade", feature="A feature and its new level: feature=level.")
     _add_changes(
-        commands.add("disable", "Set feature levels to 0."),
+        parser.add_command("disable", "Set feature levels to 0."),
         unsafe=True,
         feature="A feature to disable.",
     )
-    mapping = commands.add("version-mapping", "Look up the feature levels of a release.")
+    mapping = parser.add_command("version-mapping", "Look up the feature levels of a release.")
     mapping.add_argument("--release-version", metavar="RELEASE", help="The release to look up. Default: the latest stable release.")
-    dependencies = commands.add("feature-dependencies", "Look up the dependencies of a feature level.")
+    dependencies = parser.add_command("feature-dependencies", "Look up the dependencies of a feature level.")
     dependencies.add_argument(
         "--feature", action="append", required=True, metavar="FEATURE=LEVEL", help="A feature and its level. May be repeated."
     )

@@ -81,12 +81,11 @@ def _parser() -> CommandParser:
         "--command-config",
         help="A properties file with admin client configs. For add-controller, it must also contain the controller's configs.",
     )
-    commands = parser.commands()
-    describe = commands.add("describe", "Print the state of the quorum.", examples=_EXAMPLES)
+    describe = parser.add_command("describe", "Print the state of the quorum.", examples=_EXAMPLES)
     describe.add_argument("--status", action="store_true", help="Print the leader, its epoch, the high watermark and the voters.")
     describe.add_argument("--replication", action="store_true", help="Print the log end offset and the lag of each replica.")
     describe.add_argument("--human-readable", action="store_true", help="With --replication, print ages instead of timestamps.")
-    add = commands.add(
+    add = parser.add_command(
         "add-controller",
         "Add a controller as a voter.",
         examples=(
@@ -94,7 +93,7 @@ def _parser() -> CommandParser:
         ),
     )
     add.add_argument("--dry-run", action="store_true", help="Print the change without applying it.")
-    remove = commands.add(
+    remove = parser.add_command(
         "remove-controller",
         "Remove a controller from the voters.",
         examples=(

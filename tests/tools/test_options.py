@@ -97,7 +97,7 @@ def test_version_is_the_apache_kafka_version(capsys: pytest.CaptureFixture[str])
 
 def command_parser() -> CommandParser:
     parser = CommandParser(script="kafka-sample", summary="A sample.", examples=("kafka-sample.sh show",))
-    show = parser.commands().add("show", "Show it.", examples=("kafka-sample.sh show --id 1",))
+    show = parser.add_command("show", "Show it.", examples=("kafka-sample.sh show --id 1",))
     show.add_argument("--id", "-i", type=int, required=True)
     return parser
 

@@ -1,8 +1,7 @@
 """The option parser of the tools that have subcommands (kafka-cluster, kafka-storage, kafka-metadata-quorum ...).
 
     parser = CommandParser(script="kafka-cluster", summary="Describe a cluster.", examples=("kafka-cluster.sh cluster-id ...",))
-    commands = parser.commands()
-    cluster_id = commands.add("cluster-id", "Print the cluster id.")
+    cluster_id = parser.add_command("cluster-id", "Print the cluster id.")
     cluster_id.add_argument("--bootstrap-server", "-b", metavar="HOST:PORT")
     given = parser.parse_args(arguments)       # given.command is the name of the command
 
@@ -49,13 +48,22 @@ class CommandParser(argparse.ArgumentParser):
         self.summary = summary
         self.help_exit_code = help_exit_code
         self.bare_errors = bare_errors
+        self._commands: argparse._SubParsersAction[CommandParser] | None = None
         self.add_argument("-h", "--help", action="store_true", dest="help_wanted", help="Print this help.")
 
-    def commands(self, *, dest: str = "command") -> Commands:
-        """Returns the container for subcommands. `parse_args` then requires a subcommand."""
-        made = self.add_subparsers(dest=dest, metavar="command", parser_class=CommandParser)
-        made.required = True
-        return Commands(made, self)
+    def add_command(self, name: str, help: str, *, examples: Sequence[str] = ()) -> CommandParser:
+        """Adds a subcommand and returns its parser. `parse_args` then requires a subcommand."""
+        if self._commands is None:
+            self._commands = self.add_subparsers(dest="command", metavar="command", parser_class=CommandParser, required=True)
+        return self._commands.add_parser(
+            name,
+            help=help,
+            script=f"{self.prog} {name}",
+            summary=help,
+            examples=examples,
+            help_exit_code=self.help_exit_code,
+            bare_errors=self.bare_errors,
+        )
 
     def format_help(self) -> str:
         head = f"Example{'s' if len(self.examples) > 1 else ''}:\n" + "".join(f"  {example}\n" for example in self.examples) + "\n"
@@ -78,7 +86,7 @@ class CommandParser(argparse.ArgumentParser):
 
     def _reject_unknown(self, arguments: Sequence[str], command: CommandParser) -> None:
         """Reports errors in the order of argparse4j: an unknown command first, then an unknown option, then missing options."""
-        if command is self and self._subparsers is not None and arguments and not arguments[0].startswith("-"):
+        if command is self and self._commands is not None and arguments and not arguments[0].startswith("-"):
             return
         known = [*self._option_string_actions, *command._option_string_actions]
         for argument in arguments:
@@ -88,35 +96,11 @@ class CommandParser(argparse.ArgumentParser):
 
     def _parser_of(self, arguments: Sequence[str]) -> CommandParser:
         """Returns the parser of the first subcommand in the arguments, or this parser if there is none."""
-        for action in self._actions:
-            if isinstance(action, argparse._SubParsersAction):
-                for argument in arguments:
-                    if argument in action.choices:
-                        chosen: CommandParser = action.choices[argument]
-                        return chosen._parser_of(arguments)
+        commands = {} if self._commands is None else self._commands.choices
+        for argument in arguments:
+            if argument in commands:
+                return commands[argument]._parser_of(arguments)
         return self
-
-
-class Commands:
-    """The subcommands of a tool."""
-
-    def __init__(self, made: Any, parent: CommandParser) -> None:
-        self._made = made
-        self._parent = parent
-
-    def add(self, name: str, help: str, *, examples: Sequence[str] = ()) -> CommandParser:
-        """Adds a subcommand and returns its parser."""
-        parent = self._parent
-        added: CommandParser = self._made.add_parser(
-            name,
-            help=help,
-            script=f"{parent.prog} {name}",
-            summary=help,
-            examples=examples,
-            help_exit_code=parent.help_exit_code,
-            bare_errors=parent.bare_errors,
-        )
-        return added
 
 
 def _as_argparse4j(message: str) -> str:

@@ -49,27 +49,26 @@ def _parser() -> CommandParser:
         summary="Format or describe the log directories of a node.",
         examples=('kafka-storage.sh format --config server.properties --cluster-id "$(kafka-storage.sh random-uuid)"',),
     )
-    commands = parser.commands()
-    info = commands.add(
+    info = parser.add_command(
         "info",
         "Print the node's log directories and their ids.",
         examples=("kafka-storage.sh info --config server.properties",),
     )
     info.add_argument("--config", "-c", required=True, metavar="FILE", help="The node's properties file.")
     _add_format(
-        commands.add(
+        parser.add_command(
             "format",
             "Prepare the node's log directories for its first start.",
             examples=("kafka-storage.sh format --config server.properties --cluster-id MkU3OEVBNTcwNTJENDM2Qg",),
         )
     )
-    mapping = commands.add("version-mapping", "Look up the feature levels of a release.")
+    mapping = parser.add_command("version-mapping", "Look up the feature levels of a release.")
     mapping.add_argument("--release-version", "-r", metavar="RELEASE", help="The release to look up. Default: the latest stable release.")
-    dependencies = commands.add("feature-dependencies", "Look up the dependencies of a feature level.")
+    dependencies = parser.add_command("feature-dependencies", "Look up the dependencies of a feature level.")
     dependencies.add_argument(
         "--feature", "-f", action="append", required=True, metavar="FEATURE=LEVEL", help="A feature and its level. May be repeated."
     )
-    commands.add("random-uuid", "Generate a cluster id or a directory id.", examples=("kafka-storage.sh random-uuid",))
+    parser.add_command("random-uuid", "Generate a cluster id or a directory id.", examples=("kafka-storage.sh random-uuid",))
     return parser
 
 

@@ -79,20 +79,19 @@ def _parser() -> CommandParser:
     parser.add_argument("-v", "--version", action="store_true", help="Print the Apache Kafka version that this tool mirrors.")
     parser.add_argument("--command-config", metavar="FILE", help="A properties file with admin client configs.")
     parser.add_argument("--bootstrap-server", metavar="HOST:PORT,...", required=True, help="Brokers to connect to.")
-    commands = parser.commands()
 
-    listing = commands.add("list", "List transactions.", examples=(f"{_CALL} list --duration-filter 60000",))
+    listing = parser.add_command("list", "List transactions.", examples=(f"{_CALL} list --duration-filter 60000",))
     listing.add_argument(
         "--duration-filter", type=_long, default=-1, metavar="MS", help="List only transactions that have run longer than this."
     )
     listing.add_argument("--transactional-id-pattern", metavar="REGEX", help="List only transactional ids that fully match this pattern.")
 
-    describing = commands.add(
+    describing = parser.add_command(
         "describe", "Print the transaction state of a transactional id.", examples=(f"{_CALL} describe --transactional-id x",)
     )
     describing.add_argument("--transactional-id", required=True, help="The transactional id.")
 
-    producers = commands.add(
+    producers = parser.add_command(
         "describe-producers",
         "Print the active producers of a partition.",
         examples=(f"{_CALL} describe-producers --topic orders --partition 0",),
@@ -100,7 +99,7 @@ def _parser() -> CommandParser:
     producers.add_argument("--broker-id", type=_integer, help="Query the replica on this broker instead of the leader.")
     _add_partition(producers)
 
-    aborting = commands.add(
+    aborting = parser.add_command(
         "abort",
         "Abort a hanging transaction by writing a marker to its partition.",
         examples=(f"{_CALL} abort --topic orders --partition 0 --start-offset 42",),
@@ -112,7 +111,7 @@ def _parser() -> CommandParser:
     old.add_argument("--producer-epoch", type=_short, help="The producer's epoch.")
     old.add_argument("--coordinator-epoch", type=_integer, help="The coordinator's epoch.")
 
-    hanging = commands.add("find-hanging", "Find hanging transactions.", examples=(f"{_CALL} find-hanging --broker-id 1",))
+    hanging = parser.add_command("find-hanging", "Find hanging transactions.", examples=(f"{_CALL} find-hanging --broker-id 1",))
     hanging.add_argument("--broker-id", type=_integer, help="Search the replicas on this broker.")
     hanging.add_argument(
         "--max-transaction-timeout",
@@ -125,7 +124,7 @@ def _parser() -> CommandParser:
     hanging.add_argument("--partition", type=_integer, help="Search this partition only.")
 
     for name, option in (("forceTerminateTransaction", "--transactionalId"), ("force-terminate", "--transactional-id")):
-        ending = commands.add(
+        ending = parser.add_command(
             name, "Abort the transaction of a transactional id and fence its producer.", examples=(f"{_CALL} {name} {option} x",)
         )
         ending.add_argument(option, dest="transactional_id", required=True, help="The transactional id.")

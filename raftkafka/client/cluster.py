@@ -14,6 +14,7 @@ Sources: Kafka's admin client as its documentation describes it (default.api.tim
 from __future__ import annotations
 
 import contextlib
+import math
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from typing import Any
 
@@ -52,7 +53,8 @@ _READ_ONLY_APIS = (
 )
 _PERMANENT = (UnknownHost, AuthenticationFailed, WrongCluster)
 _CONTROLLER_MOVED = frozenset({ErrorCode.NOT_CONTROLLER, ErrorCode.BROKER_NOT_AVAILABLE})
-_COORDINATOR_MOVED = frozenset({ErrorCode.NOT_COORDINATOR, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.COORDINATOR_NOT_AVAILABLE})
+_COORDINATOR_LOADING = frozenset({ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.COORDINATOR_NOT_AVAILABLE})
+_COORDINATOR_MOVED = _COORDINATOR_LOADING | {ErrorCode.NOT_COORDINATOR}
 _LEADER_MOVED = frozenset(
     {
         ErrorCode.NOT_LEADER_OR_FOLLOWER,
@@ -243,6 +245,10 @@ class ClusterClient:
 
         return await self._retry_while(send_once, _COORDINATOR_MOVED, timeout_s)
 
+    async def send_when_loaded(self, message: object, broker_id: int) -> Any:
+        """Sends a request to a broker, and retries without a time limit while one of its coordinators is loading."""
+        return await self._retry_while(lambda: self.send(message, broker_id), _COORDINATOR_LOADING, math.inf)
+
     async def coordinator_id(self, key: str, key_type: int = GROUP_COORDINATOR, timeout_s: float | None = None) -> int:
         """Returns the id of the broker that coordinates a group or a transactional id, and waits until there is one."""
         request = FindCoordinatorRequest(key=key, key_type=key_type, coordinator_keys=[key])
@@ -309,6 +315,7 @@ class ClusterClient:
         await self._stack.aclose()
 
     async def _retry_while(self, once: Callable[[], Any], again: frozenset[ErrorCode], timeout_s: float | None) -> Any:
+        """Calls `once` until its response has none of the error codes `again`, or until the timeout. Returns the last response."""
         deadline = trio.current_time() + (self._timeout_s if timeout_s is None else timeout_s)
         while True:
             response = await once()

@@ -55,15 +55,12 @@ async def _request(cluster: ClusterClient, request: BalanceClusterRequest) -> Ba
 
 async def _request_with_retry(cluster: ClusterClient, request: BalanceClusterRequest) -> BalanceClusterResponse:
     """Retries once after a closed connection, since a broker may be stopping. A second one in a live cluster means no support."""
-    try:
-        return await _request(cluster, request)
-    except ConnectionClosed:
-        await cluster.metadata([])
-    try:
-        return await _request(cluster, request)
-    except ConnectionClosed:
-        await cluster.metadata([])
-        raise BalanceUnsupported from None
+    for _ in range(2):
+        try:
+            return await _request(cluster, request)
+        except ConnectionClosed:
+            await cluster.metadata([])
+    raise BalanceUnsupported
 
 
 async def count_leaders(cluster: ClusterClient) -> list[LeaderCounts]:

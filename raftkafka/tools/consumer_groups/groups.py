@@ -10,11 +10,10 @@ from collections.abc import Sequence
 from typing import Any
 
 import attrs
-import trio
 
 from raftkafka.base.errors import DecodeError, ErrorCode
 from raftkafka.base.ids import TopicPartition
-from raftkafka.client.cluster import BACKOFF_S, ClusterClient, Unsupported
+from raftkafka.client.cluster import ClusterClient, Unsupported
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.framing import read_versioned
 from raftkafka.protocol.messages.consumer_group_describe import Assignment, ConsumerGroupDescribeRequest
@@ -32,7 +31,6 @@ EMPTY = "Empty"
 
 _LAST_OFFSET_FETCH_WITH_NAMES = 9
 _CONSUMER_MEMBER = 1
-_LOADING = frozenset({ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.COORDINATOR_NOT_AVAILABLE})
 _NOT_MODERN = frozenset({ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNSUPPORTED_VERSION})
 
 
@@ -90,11 +88,7 @@ async def all_groups(cluster: ClusterClient, *, states: Sequence[str] = (), type
     found: dict[str, ListedGroup] = {}
     request = ListGroupsRequest(states_filter=list(states), types_filter=list(types))
     for broker in await cluster.brokers():
-        while True:
-            response = await cluster.send(request, broker.node_id)
-            if response.error_code not in _LOADING:
-                break
-            await trio.sleep(BACKOFF_S)
+        response = await cluster.send_when_loaded(request, broker.node_id)
         raise_for(response.error_code, wrapped=True)
         for group in response.groups:
             found.setdefault(group.group_id, group)

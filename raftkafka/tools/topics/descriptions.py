@@ -111,8 +111,10 @@ async def descriptions_of(
         return await _descriptions_from_metadata(cluster, topics)
     live = {broker.node_id for broker in await cluster.brokers()}
     found: dict[str, tuple[bytes, list[PartitionDescription]]] = {}
-    request = DescribeTopicPartitionsRequest(topics=[TopicRequest(name=name) for name in topics], response_partition_limit=partition_limit)
+    cursor = None
     while True:
+        left = [TopicRequest(name=name) for name in topics if cursor is None or name >= cursor.topic_name]
+        request = DescribeTopicPartitionsRequest(topics=left, response_partition_limit=partition_limit, cursor=cursor)
         response = await cluster.send(request)
         for topic in response.topics:
             raise_for_error(topic.error_code)
@@ -131,10 +133,6 @@ async def descriptions_of(
         cursor = response.next_cursor
         if cursor is None:
             break
-        left = [name for name in topics if name >= cursor.topic_name]
-        request = DescribeTopicPartitionsRequest(
-            topics=[TopicRequest(name=name) for name in left], response_partition_limit=partition_limit, cursor=cursor
-        )
     return [_sorted(name, *found[name]) for name in topics if name in found]
 
 

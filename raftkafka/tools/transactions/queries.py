@@ -5,11 +5,9 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
-import trio
-
 from raftkafka.base.errors import ErrorCode, PeerError
 from raftkafka.base.ids import TopicPartition, partitions_by_topic
-from raftkafka.client.cluster import BACKOFF_S, TRANSACTION_COORDINATOR, ClusterClient, PartitionsUnavailable
+from raftkafka.client.cluster import TRANSACTION_COORDINATOR, ClusterClient, PartitionsUnavailable
 from raftkafka.client.connection import RequestFailed
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_producers import DescribeProducersRequest, DescribeProducersResponse, ProducerState, TopicRequest
@@ -19,8 +17,6 @@ from raftkafka.protocol.messages.list_transactions import TransactionState as Li
 from raftkafka.tools.errors import ToolError
 from raftkafka.tools.java.errors import JavaError, as_java_error, response_error
 from raftkafka.tools.java.order import in_hash_map_order, integer_hash
-
-_LOADING = frozenset({ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.COORDINATOR_NOT_AVAILABLE})
 
 
 @contextlib.contextmanager
@@ -48,11 +44,7 @@ async def list_by_coordinator(
             raise response_error(
                 ErrorCode.UNSUPPORTED_VERSION, f"This filter needs ListTransactions version {needed}, which the brokers do not support"
             )
-        while True:
-            response = await cluster.send(request, broker_id)
-            if response.error_code not in _LOADING:
-                break
-            await trio.sleep(BACKOFF_S)
+        response = await cluster.send_when_loaded(request, broker_id)
         if response.error_code != ErrorCode.NONE:
             reason = "failed with an unexpected exception"
             if response.error_code == ErrorCode.INVALID_REGULAR_EXPRESSION:

@@ -18,6 +18,7 @@ import math
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from typing import Any
 
+import attrs
 import trio
 
 from raftkafka.base.errors import ErrorCode, PeerError
@@ -117,29 +118,20 @@ class PartitionsUnavailable(RequestFailed):
         self.responses = responses
 
 
+@attrs.define(eq=False, repr=False)
 class ClusterClient:
     """A client for all brokers of a cluster. Create it with `open_cluster`."""
 
-    def __init__(
-        self,
-        bootstrap: Sequence[tuple[str, int]],
-        *,
-        client_id: str,
-        timeout_s: float,
-        request_timeout_s: float,
-        on_unreachable: Callable[[str], None] | None = None,
-        security: ClientSecurity = PLAINTEXT_SECURITY,
-    ) -> None:
-        self._bootstrap = list(bootstrap)
-        self._client_id = client_id
-        self._timeout_s = timeout_s
-        self._request_timeout_s = request_timeout_s
-        self._on_unreachable = on_unreachable
-        self._security = security
-        self._stack = contextlib.AsyncExitStack()
-        self._connections: dict[tuple[str, int], BrokerConnection] = {}
-        self._addresses: dict[int, tuple[str, int]] = {}
-        self._versions: Mapping[int, tuple[int, int]] = {}
+    _bootstrap: Sequence[tuple[str, int]]
+    _client_id: str
+    _timeout_s: float
+    _request_timeout_s: float
+    _on_unreachable: Callable[[str], None] | None = None
+    _security: ClientSecurity = PLAINTEXT_SECURITY
+    _stack: contextlib.AsyncExitStack = attrs.field(factory=contextlib.AsyncExitStack, init=False)
+    _connections: dict[tuple[str, int], BrokerConnection] = attrs.field(factory=dict, init=False)
+    _addresses: dict[int, tuple[str, int]] = attrs.field(factory=dict, init=False)
+    _versions: Mapping[int, tuple[int, int]] = attrs.field(factory=dict, init=False)
 
     # --- cluster metadata
 

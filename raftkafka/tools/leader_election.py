@@ -14,12 +14,12 @@ from raftkafka.base.ids import TopicPartition, partitions_by_topic
 from raftkafka.base.repeated import repeated
 from raftkafka.base.text_files import parse_json
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
+from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest, PartitionResult, TopicPartitions
 from raftkafka.tools.admin import command_config, run_admin
 from raftkafka.tools.command_line.input_files import IO_EXCEPTION, read_input_file
 from raftkafka.tools.command_line.options import OptionParser, Options, bootstrap_server, flag, value
 from raftkafka.tools.errors import ToolError, UsageError, with_reason
-from raftkafka.tools.java.errors import JavaError, errors_by_name, raise_for_error, response_error
+from raftkafka.tools.java.errors import errors_by_name, raise_for_error, response_error
 from raftkafka.tools.java.order import in_hash_map_order, partition_hash
 
 _ELECTION_TYPES = {"PREFERRED": 0, "UNCLEAN": 1}
@@ -71,11 +71,8 @@ def main(arguments: Sequence[str]) -> int:
         print("Option --admin.config has been deprecated and will be removed in a future version. Use --command-config instead.")
     settings = _DEFAULT_SETTINGS | command_config(options.text("command-config") or options.text("admin.config"))
 
-    async def work(cluster: ClusterClient) -> dict[TopicPartition, JavaError | None]:
-        return await _elect(cluster, election, partitions)
-
     with errors_by_name():
-        outcomes = run_admin(options.required("bootstrap-server"), settings, work)
+        outcomes = run_admin(options.required("bootstrap-server"), settings, lambda cluster: _elect(cluster, election, partitions))
     return _report(election, outcomes)
 
 
@@ -132,8 +129,8 @@ def _partition(entry: object) -> TopicPartition:
 
 async def _elect(
     cluster: ClusterClient, election: str, partitions: Sequence[TopicPartition] | None
-) -> dict[TopicPartition, JavaError | None]:
-    """Runs the elections and returns the error of each partition, or None if a leader was elected."""
+) -> dict[TopicPartition, PartitionResult]:
+    """Runs the elections and returns the result of each partition."""
     topics = [TopicPartitions(topic=topic, partitions=numbers) for topic, numbers in partitions_by_topic(partitions or ()).items()]
     request = ElectLeadersRequest(
         election_type=_ELECTION_TYPES[election],
@@ -142,33 +139,26 @@ async def _elect(
     )
     response = await cluster.send_to_controller(request)
     raise_for_error(response.error_code)
-    found: dict[TopicPartition, JavaError | None] = {}
-    for topic in response.replica_election_results:
-        for each in topic.partition_result:
-            error = None if each.error_code == ErrorCode.NONE else response_error(each.error_code, each.error_message)
-            found[TopicPartition(topic.topic, each.partition_id)] = error
-    return found
+    return {
+        TopicPartition(topic.topic, each.partition_id): each
+        for topic in response.replica_election_results
+        for each in topic.partition_result
+    }
 
 
-def _report(election: str, outcomes: Mapping[TopicPartition, JavaError | None]) -> int:
-    not_needed = response_error(ErrorCode.ELECTION_NOT_NEEDED).name
+def _report(election: str, outcomes: Mapping[TopicPartition, PartitionResult]) -> int:
     ordered = in_hash_map_order(outcomes, partition_hash)
-    elected = [str(each) for each in ordered if outcomes[each] is None]
-    already = [str(each) for each in ordered if _is(outcomes[each], not_needed)]
-    failed = [each for each in ordered if outcomes[each] is not None and not _is(outcomes[each], not_needed)]
+    elected = [str(each) for each in ordered if outcomes[each].error_code == ErrorCode.NONE]
+    already = [str(each) for each in ordered if outcomes[each].error_code == ErrorCode.ELECTION_NOT_NEEDED]
+    failed = [each for each in ordered if outcomes[each].error_code not in (ErrorCode.NONE, ErrorCode.ELECTION_NOT_NEEDED)]
     if elected:
         print(f"Successfully completed leader election ({election}) for partitions {', '.join(elected)}")
     if already:
         print(f"Valid replica already elected for partitions {', '.join(already)}")
     for each in failed:
-        error = outcomes[each]
-        assert error is not None
+        error = response_error(outcomes[each].error_code, outcomes[each].error_message)
         print(f"Error completing leader election ({election}) for partition: {each}: {error.named}")
     if failed:
         sys.stdout.flush()
         print(f"{len(failed)} replica(s) could not be elected", file=sys.stderr)
     return 1 if failed else 0
-
-
-def _is(error: JavaError | None, name: str) -> bool:
-    return error is not None and error.name == name

@@ -132,6 +132,13 @@ class Options:
             raise UsageError(f"Cannot parse argument '{text}' of option {name}")
         return int(text)
 
+    def long_value(self, name: str) -> int:
+        """Returns a 64-bit value that Apache Kafka's tool parses only on use, so that an invalid one raises `ToolError`."""
+        try:
+            return self.number(name, bits=64) or 0
+        except UsageError as error:
+            raise ToolError(str(error)) from None
+
     def require(self, *names: str) -> None:
         """Raises `UsageError` if one of the options is missing."""
         for name in names:

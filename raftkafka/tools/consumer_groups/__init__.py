@@ -23,7 +23,7 @@ from raftkafka.tools.consumer_groups.deleting import delete_groups, delete_offse
 from raftkafka.tools.consumer_groups.describing import describe
 from raftkafka.tools.consumer_groups.failure import CommandFailed, print_error
 from raftkafka.tools.consumer_groups.listing import list_groups
-from raftkafka.tools.consumer_groups.options import PARSER, check, long_value
+from raftkafka.tools.consumer_groups.options import PARSER, check
 from raftkafka.tools.consumer_groups.regex import describe_regex
 from raftkafka.tools.consumer_groups.resetting import reset_offsets
 from raftkafka.tools.errors import ToolError
@@ -39,7 +39,7 @@ def main(arguments: Sequence[str]) -> int:
         return 0
     try:
         settings = command_config(options.text("command-config"))
-        settings["default.api.timeout.ms"] = str(long_value(options, "timeout"))
+        settings["default.api.timeout.ms"] = str(options.long_value("timeout"))
         run_admin(options.required("bootstrap-server"), settings, lambda cluster: _run(cluster, options))
     except (CommandFailed, ToolError, PeerError, RequestFailed) as error:
         print_error(f"Executing consumer group command failed due to {java_text(error)}")

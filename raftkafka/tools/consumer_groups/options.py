@@ -5,7 +5,6 @@ from __future__ import annotations
 import sys
 
 from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
-from raftkafka.tools.consumer_groups.failure import CommandFailed
 from raftkafka.tools.errors import UsageError
 
 ACTIONS = ("list", "describe", "delete", "reset-offsets", "delete-offsets", "validate-regex")
@@ -106,14 +105,6 @@ def check(options: Options) -> None:
     options.reject_with("topic", "list", "describe")
     if sum(options.has(action) for action in ACTIONS) != 1:
         raise UsageError(f"Command must include exactly one action: {', '.join(f'--{action}' for action in ACTIONS)}")
-
-
-def long_value(options: Options, name: str) -> int:
-    """Returns an option's 64-bit value. An invalid one raises `CommandFailed`, because Apache Kafka's tool parses it only on use."""
-    try:
-        return options.number(name, bits=64) or 0
-    except UsageError as error:
-        raise CommandFailed(str(error)) from None
 
 
 def _check_availability(options: Options) -> None:

@@ -21,7 +21,7 @@ from raftkafka.tools.consumer_groups.failure import print_error, request_failure
 from raftkafka.tools.consumer_groups.groups import EMPTY, Committed, committed_offsets, described_group, selected_groups
 from raftkafka.tools.consumer_groups.log_offsets import EARLIEST, LATEST, log_offsets
 from raftkafka.tools.consumer_groups.offset_plan import Plan, plan_as_csv, plan_from_csv
-from raftkafka.tools.consumer_groups.options import SCENARIOS, long_value
+from raftkafka.tools.consumer_groups.options import SCENARIOS
 from raftkafka.tools.consumer_groups.scopes import check_partitions, named_partitions
 from raftkafka.tools.consumer_groups.times import duration_ms, timestamp_ms
 from raftkafka.tools.errors import UsageError
@@ -64,14 +64,14 @@ async def _offsets(cluster: ClusterClient, options: Options, group_id: str) -> P
     partitions = await _scope(cluster, options, group_id)
     await check_partitions(cluster, partitions)
     if options.has("to-offset"):
-        offset = long_value(options, "to-offset")
+        offset = options.long_value("to-offset")
         return await _in_range(cluster, dict.fromkeys(partitions, offset))
     if options.has("to-earliest"):
         return _known(await log_offsets(cluster, partitions, EARLIEST))
     if options.has("to-latest"):
         return _known(await log_offsets(cluster, partitions, LATEST))
     if options.has("shift-by"):
-        shift = long_value(options, "shift-by")
+        shift = options.long_value("shift-by")
         committed = await committed_offsets(cluster, group_id)
         return await _in_range(cluster, {each: _committed(committed, each) + shift for each in partitions})
     if options.has("to-datetime"):

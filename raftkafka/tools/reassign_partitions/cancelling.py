@@ -9,14 +9,13 @@ from raftkafka.tools.reassign_partitions.cluster_state import partition_reassign
 from raftkafka.tools.reassign_partitions.directory_moves import Progress, directory_moves, start_directory_moves
 from raftkafka.tools.reassign_partitions.executing import alter_reassignments
 from raftkafka.tools.reassign_partitions.failure import Terse
-from raftkafka.tools.reassign_partitions.options import long_value
 from raftkafka.tools.reassign_partitions.plan_json import Plan, parse_plan
 from raftkafka.tools.reassign_partitions.throttles import clear_throttles
 
 
 async def cancel(cluster: ClusterClient, options: Options) -> None:
     """Cancels the reassignments in --reassignment-json-file that are in progress."""
-    timeout_ms = long_value(options, "timeout")
+    timeout_ms = options.long_value("timeout")
     plan = parse_plan(read_input_file(options.required("reassignment-json-file")))
     await _cancel_between_brokers(cluster, plan)
     moves = await directory_moves(cluster, plan.log_dirs)

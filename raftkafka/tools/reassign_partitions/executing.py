@@ -25,7 +25,6 @@ from raftkafka.tools.reassign_partitions.cluster_state import (
 )
 from raftkafka.tools.reassign_partitions.directory_moves import start_directory_moves
 from raftkafka.tools.reassign_partitions.failure import Terse
-from raftkafka.tools.reassign_partitions.options import long_value
 from raftkafka.tools.reassign_partitions.plan_json import check_executable, parse_plan, plan_as_json
 from raftkafka.tools.reassign_partitions.throttles import proposed_moves, throttle_log_dirs, throttle_moves
 
@@ -42,7 +41,7 @@ async def execute(cluster: ClusterClient, options: Options) -> None:
     """Prints the current assignment for a rollback, then starts the reassignments in --reassignment-json-file."""
     text = read_input_file(options.required("reassignment-json-file"))
     between_brokers, between_directories, timeout_ms = (
-        long_value(options, name) for name in ("throttle", "replica-alter-log-dirs-throttle", "timeout")
+        options.long_value(name) for name in ("throttle", "replica-alter-log-dirs-throttle", "timeout")
     )
     plan = parse_plan(text)
     proposed = check_executable(plan)

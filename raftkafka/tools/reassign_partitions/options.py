@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
-from raftkafka.tools.errors import ToolError, UsageError
+from raftkafka.tools.errors import UsageError
 
 ACTIONS = ("generate", "execute", "verify", "cancel", "list")
 
@@ -104,13 +104,3 @@ def check(options: Options) -> str:
         if name != action and name not in _REQUIRED[action] and name not in _PERMITTED[action]:
             raise UsageError(f'Option "[{name}]" can\'t be used with action "[{action}]"')
     return action
-
-
-def long_value(options: Options, name: str) -> int:
-    """Returns an option's 64-bit value. An invalid one raises `ToolError`, because Apache Kafka's tool parses it only on use."""
-    try:
-        number = options.number(name, bits=64)
-    except UsageError as error:
-        raise ToolError(str(error)) from None
-    assert number is not None, f"--{name} has a default"
-    return number

@@ -18,6 +18,7 @@ from raftkafka.cli.setting_options import LIKE_KAFKA_HELP, racks_option, set_opt
 from raftkafka.cluster import commands as cluster
 from raftkafka.cluster.hints import unusable
 from raftkafka.cluster.layout import ClusterError
+from raftkafka.tools.registry import CLUSTER_COMMANDS
 
 P = ParamSpec("P")
 
@@ -30,13 +31,7 @@ SECTIONS = {
     "Inject faults and recover": ("kill", "stop", "start", "pause", "resume", "partition", "heal", "wipe", "inject", "recover-quorum"),
     "Change a running cluster": ("scale-out", "scale-in", "roll", "secure"),
 }
-KAFKA_CLUSTER = {
-    "From Apache Kafka's kafka-cluster": {
-        "cluster-id": "Print the cluster id.",
-        "list-endpoints": "List the endpoints of the brokers or controllers.",
-        "unregister": "Remove a broker's registration from the cluster.",
-    }
-}
+KAFKA_CLUSTER = {"From Apache Kafka's kafka-cluster": dict(sorted(CLUSTER_COMMANDS.items()))}
 
 
 def _node_ids(_context: click.Context, _parameter: click.Parameter, text: str) -> list[int]:

@@ -6,8 +6,6 @@ import sys
 from collections.abc import Sequence
 
 _INTERRUPTED = 130
-_KAFKA_CLUSTER_COMMANDS = frozenset({"cluster-id", "list-endpoints", "unregister"})
-"""The subcommands of `raftkafka cluster` that belong to Apache Kafka's kafka-cluster. The others manage a local cluster."""
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
@@ -26,10 +24,10 @@ def _dispatch(given: list[str]) -> None:
         from raftkafka.cli.broker import run_broker_command
 
         sys.exit(run_broker_command(given[1:]))
-    from raftkafka.tools.registry import SCRIPTS, TOOLS
+    from raftkafka.tools.registry import CLUSTER_COMMANDS, SCRIPTS, TOOLS
 
     subcommand = SCRIPTS.get(given[0], given[0]) if given else ""
-    if subcommand in TOOLS and (given[0] != "cluster" or _KAFKA_CLUSTER_COMMANDS.intersection(given[1:2])):
+    if subcommand in TOOLS and (given[0] != "cluster" or CLUSTER_COMMANDS.keys() & given[1:2]):
         from raftkafka.tools.run import run_program
 
         sys.exit(run_program(subcommand, given[1:]))

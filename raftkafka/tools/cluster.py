@@ -15,6 +15,7 @@ from raftkafka.tools.admin import command_config, run_admin
 from raftkafka.tools.command_line.subcommands import CommandParser
 from raftkafka.tools.errors import ToolError, UsageError
 from raftkafka.tools.java.errors import JavaError, raise_for_error
+from raftkafka.tools.registry import CLUSTER_COMMANDS
 
 _BROKERS = 1
 _CONTROLLERS = 2
@@ -48,11 +49,7 @@ def _parser() -> CommandParser:
         examples=("kafka-cluster.sh cluster-id --bootstrap-server localhost:9092",),
         help_exit_code=1,
     )
-    for name, help_text in (
-        ("cluster-id", "Print the cluster id."),
-        ("unregister", "Remove a broker's registration from the cluster."),
-        ("list-endpoints", "List the endpoints of the brokers or controllers."),
-    ):
+    for name, help_text in CLUSTER_COMMANDS.items():
         extra = " --id 4" if name == "unregister" else ""
         command = parser.add_command(name, help_text, examples=(f"kafka-cluster.sh {name} --bootstrap-server localhost:9092{extra}",))
         where = command.add_mutually_exclusive_group(required=True)

@@ -51,6 +51,13 @@ _ENTRIES = (
 )
 """The tools in alphabetical order. A new tool needs only an entry here."""
 
+CLUSTER_COMMANDS = {
+    "cluster-id": "Print the cluster id.",
+    "unregister": "Remove a broker's registration from the cluster.",
+    "list-endpoints": "List the endpoints of the brokers or controllers.",
+}
+"""The subcommands of kafka-cluster with their summaries. The other subcommands of `raftkafka cluster` manage a local cluster."""
+
 TOOLS: Mapping[str, ToolEntry] = MappingProxyType({entry.script.removeprefix("kafka-"): entry for entry in _ENTRIES})
 """The tools by subcommand, which is the script name without `kafka-`."""
 

@@ -223,10 +223,8 @@ def chaos(context: click.Context, /, **values: Unpack[ChaosValues]) -> None:
         rules_named(values["broken_rules"])
         if values["application"] is not None:
             exit_code = run_application_tests(context, options)
-        elif values["cluster"]:
-            exit_code = _inject_into_running_cluster(context, options)
         else:
-            exit_code = _test_brokers(context, options)
+            exit_code = _run_with_clients(options, _workload(context))
     except (UnknownRule, InvalidOptions) as error:
         click.echo(str(error), err=True)
         sys.exit(BAD_INPUT)
@@ -268,16 +266,6 @@ def _shared_options(context: click.Context) -> Options:
     return with_plan_lines(context, options)
 
 
-def _test_brokers(context: click.Context, options: Options) -> int:
-    """Tests a temporary cluster with the built-in clients, and returns the exit code."""
-    return _run_with_clients(options, _workload(context, workers=WORKERS, transactional_workers=TRANSACTIONAL_WORKERS))
-
-
-def _inject_into_running_cluster(context: click.Context, options: Options) -> int:
-    """Injects faults into the user's cluster, which gets built-in clients only on request. Returns the exit code."""
-    return _run_with_clients(options, _workload(context, workers=0, transactional_workers=0))
-
-
 def _run_with_clients(options: Options, workload: WorkloadSettings) -> int:
     import attrs
 
@@ -289,8 +277,8 @@ def _run_with_clients(options: Options, workload: WorkloadSettings) -> int:
     return done.exit_code
 
 
-def _workload(context: click.Context, *, workers: int, transactional_workers: int) -> WorkloadSettings:
-    """Returns the built-in clients. The arguments are the mode's defaults. Raises a usage error."""
+def _workload(context: click.Context) -> WorkloadSettings:
+    """Returns the built-in clients, which the user's own cluster gets only on request. Raises a usage error."""
     from jepsen_like.chaos.clients.worker import Consumers, WorkloadSettings
 
     values = chaos_values(context)
@@ -301,10 +289,11 @@ def _workload(context: click.Context, *, workers: int, transactional_workers: in
     steady_rate = values["steady_rate"]
     if steady_rate:
         _reject_with_steady_rate(context)
-    workers = chosen(values["workers"], STEADY_PRODUCERS if steady_rate else workers)
+    default_workers = 0 if values["cluster"] else WORKERS
+    workers = chosen(values["workers"], STEADY_PRODUCERS if steady_rate else default_workers)
     return WorkloadSettings(
         workers=workers,
-        transactional_workers=chosen(values["transactional_workers"], transactional_workers),
+        transactional_workers=chosen(values["transactional_workers"], 0 if values["cluster"] else TRANSACTIONAL_WORKERS),
         pipelined_producers=chosen(values["pipelined_producers"], PIPELINED_PRODUCERS if workers and not steady_rate else 0),
         operations_per_s=values["rate"],
         steady_records_per_s=steady_rate or 0.0,

@@ -265,7 +265,7 @@ class Nodes:
         progress: list[bytes] = []
         while time.monotonic() < progressed + timeout_s and is_possible():
             # The attempts get longer, because a busy machine may need seconds for one round of responses.
-            is_ready = trio.run(lambda: wait_until_ready(self.layout, nodes, timeout_s=min(0.5 + (time.monotonic() - began) / 8, 5.0)))
+            is_ready = trio.run(lambda: wait_until_ready(nodes, timeout_s=min(0.5 + (time.monotonic() - began) / 8, 5.0)))
             require_started(starting)
             if is_ready:
                 return True

@@ -217,7 +217,7 @@ def best_view(views: Mapping[int, ClusterView | None]) -> ClusterView | None:
     return max(responding, key=lambda each: (each[1].quorum.leader_epoch, each[1].quorum.leader_id == each[0]))[1]
 
 
-async def wait_until_ready(layout: ClusterLayout, nodes: Sequence[NodeLayout], *, timeout_s: float) -> bool:
+async def wait_until_ready(nodes: Sequence[NodeLayout], *, timeout_s: float) -> bool:
     """Waits until each of `nodes` sees all of them unfenced. Returns false on timeout."""
     wanted = [node.node_id for node in nodes]
 

@@ -58,7 +58,7 @@ def test_another_cluster_on_the_port_of_a_stopped_node_is_not_used(
     with local_folder(tmp_path / "own") as own, local_folder(tmp_path / "other", own.port) as other:
         assert [own.run(*own.up_arguments(1)), own.run("down"), other.run(*other.up_arguments(1))] == [0, 0, 0]
         layout = own.layout()
-        assert not trio.run(lambda: wait_until_ready(layout, layout.nodes, timeout_s=1))
+        assert not trio.run(lambda: wait_until_ready(layout.nodes, timeout_s=1))
         assert [own.run("up", "--no-console"), own.run("status")] == [1, 1]
         monkeypatch.setenv("RAFTKAFKA_HOME", str(own.home))
         with pytest.raises(RequestFailed, match=f"belongs to another cluster: its id is {other.layout().cluster_id}"):

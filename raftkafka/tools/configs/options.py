@@ -87,7 +87,7 @@ def check(options: Options, entities: Entities) -> None:
     _check_types(options, entities)
     if options.has("bootstrap-server") and options.has("bootstrap-controller"):
         raise ToolError("Only one of --bootstrap-server or --bootstrap-controller can be specified")
-    _check_names(options, entities)
+    _check_names(entities)
     if options.has("describe"):
         _check_describe(options, entities)
     else:
@@ -114,7 +114,7 @@ def _check_types(options: Options, entities: Entities) -> None:
         raise ToolError("--entity-{type,name,default} should not be used in conjunction with specific entity flags")
 
 
-def _check_names(options: Options, entities: Entities) -> None:
+def _check_names(entities: Entities) -> None:
     names = [name for name in entities.names if name]
     for name in names:
         if entities.first_type in (BROKERS, BROKER_LOGGERS) and not is_integer(name, bits=32):

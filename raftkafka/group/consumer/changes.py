@@ -17,6 +17,7 @@ from raftkafka.base.ids import PartitionKey, TopicId, partition_keys
 from raftkafka.coordinator.records import CoordinatorRecord
 from raftkafka.group.consumer.values import ClassicProtocols, CurrentAssignment, Member, MemberState, ResolvedRegex
 from raftkafka.group.modern.changes import (
+    CommonChange,
     Decoders,
     EpochChange,
     MemberChange,
@@ -29,16 +30,9 @@ from raftkafka.group.modern.changes import (
     read_target,
     read_target_epoch,
 )
+from raftkafka.group.modern.changes import CurrentAssignmentChange as CurrentAssignmentChange
 from raftkafka.group.modern.values import Partitions
 from raftkafka.protocol.messages import consumer_group_records as schemas
-
-
-@attrs.frozen
-class CurrentAssignmentChange:
-    """Sets a member's current assignment."""
-
-    member_id: str
-    current_assignment: CurrentAssignment | None
 
 
 @attrs.frozen
@@ -49,7 +43,7 @@ class RegexChange:
     resolved: ResolvedRegex | None
 
 
-Change = EpochChange | MemberChange[Member] | TargetEpochChange | TargetChange | CurrentAssignmentChange | RegexChange
+Change = CommonChange[Member, CurrentAssignment] | RegexChange
 
 
 def encode(group_id: str, change: Change) -> CoordinatorRecord:

@@ -17,18 +17,25 @@ from __future__ import annotations
 import enum
 from collections import Counter
 from collections.abc import Iterator
-from typing import assert_never
+from typing import Self
 
 import attrs
 
 from raftkafka.base.ids import PartitionKey
 from raftkafka.coordinator.records import CoordinatorRecord
-from raftkafka.group.consumer.changes import Change, CurrentAssignmentChange, RegexChange, encode
+from raftkafka.group.consumer.changes import Change, RegexChange, encode
 from raftkafka.group.consumer.values import CurrentAssignment, Member, ResolvedRegex
-from raftkafka.group.modern.changes import EpochChange, MemberChange, TargetChange, TargetEpochChange, put_or_remove
+from raftkafka.group.modern.changes import (
+    CurrentAssignmentChange,
+    EpochChange,
+    MemberChange,
+    TargetEpochChange,
+    put_or_remove,
+    removal_of_member,
+)
 from raftkafka.group.modern.draft import Draft
-from raftkafka.group.modern.pacing import Pacing
-from raftkafka.group.modern.values import INITIAL_GROUP_EPOCH, NO_PARTITIONS, Partitions
+from raftkafka.group.modern.group import ModernGroup
+from raftkafka.group.modern.values import NO_PARTITIONS, Partitions
 
 NO_ASSIGNMENT = CurrentAssignment()
 
@@ -43,37 +50,21 @@ class ConsumerGroupState(enum.Enum):
 
 
 @attrs.define
-class ConsumerGroup:
+class ConsumerGroup(ModernGroup[Member, CurrentAssignment]):
     """The replicated state of a consumer group."""
 
-    group_id: str
-    epoch: int = INITIAL_GROUP_EPOCH
-    metadata_hash: int = 0
-    target_epoch: int = INITIAL_GROUP_EPOCH
-    assigned_ms: int = 0
-    members: dict[str, Member] = attrs.field(factory=dict)
-    targets: dict[str, Partitions] = attrs.field(factory=dict)
-    current_assignments: dict[str, CurrentAssignment] = attrs.field(factory=dict)
     regexes: dict[str, ResolvedRegex] = attrs.field(factory=dict)
-    pacing: Pacing = attrs.field(factory=Pacing, eq=False, repr=False)
     _owners: dict[PartitionKey, str] | None = attrs.field(default=None, init=False, eq=False, repr=False)
     _shares_owners: bool = attrs.field(default=False, init=False, eq=False, repr=False)
     """Whether a copy of the group may share `_owners`, which must then be copied before it is changed."""
     _static_members: dict[str, str] | None = attrs.field(default=None, init=False, eq=False, repr=False)
-    _topics: Counter[str] | None = attrs.field(default=None, init=False, eq=False, repr=False)
 
-    def copy(self) -> ConsumerGroup:
+    def copy(self) -> Self:
         """Returns a copy that can be changed without affecting this group."""
-        copy = attrs.evolve(
-            self,
-            members=dict(self.members),
-            targets=dict(self.targets),
-            current_assignments=dict(self.current_assignments),
-            regexes=dict(self.regexes),
-        )
+        copy = super().copy()
+        copy.regexes = dict(self.regexes)
         copy._owners = self.owners
         copy._static_members = self._static_members
-        copy._topics = self._topics
         copy._shares_owners = self._shares_owners = True
         return copy
 
@@ -83,34 +74,18 @@ class ConsumerGroup:
 
     def apply(self, change: Change) -> bool:
         """Applies a change. Returns False if the change deletes the group."""
-        match change:  # the first cases occur by the thousand, and a pattern without fields matches three times faster
-            case MemberChange():
-                put_or_remove(self.members, change.member_id, change.member)
-                self._static_members = self._topics = None
-            case TargetChange():
-                put_or_remove(self.targets, change.member_id, change.partitions)
-            case CurrentAssignmentChange():
-                if self._owners is not None:
-                    self._owners = self._owners.copy() if self._shares_owners else self._owners
-                    self._shares_owners = False
-                    _update_owners(
-                        self._owners,
-                        change.member_id,
-                        self.current_assignment(change.member_id),
-                        change.current_assignment or NO_ASSIGNMENT,
-                    )
-                put_or_remove(self.current_assignments, change.member_id, change.current_assignment)
-            case EpochChange(epoch, metadata_hash):
-                self.epoch, self.metadata_hash = epoch or 0, metadata_hash
-                return epoch is not None
-            case TargetEpochChange(epoch, assigned_ms):
-                self.target_epoch, self.assigned_ms = INITIAL_GROUP_EPOCH if epoch is None else epoch, assigned_ms
-            case RegexChange(regex, resolved):
-                put_or_remove(self.regexes, regex, resolved)
-                self._topics = None
-            case _:
-                assert_never(change)
-        return True
+        if isinstance(change, RegexChange):
+            put_or_remove(self.regexes, change.regex, change.resolved)
+            self._topics = None
+            return True
+        if isinstance(change, MemberChange):
+            self._static_members = None
+        elif isinstance(change, CurrentAssignmentChange) and self._owners is not None:
+            self._owners = self._owners.copy() if self._shares_owners else self._owners
+            self._shares_owners = False
+            before = self.current_assignment(change.member_id)
+            _update_owners(self._owners, change.member_id, before, change.current_assignment or NO_ASSIGNMENT)
+        return super().apply(change)
 
     # --- members
 
@@ -202,11 +177,6 @@ class ConsumerGroup:
 
 
 ConsumerDraft = Draft[ConsumerGroup, Change]
-
-
-def removal_of_member(member_id: str) -> tuple[Change, ...]:
-    """Returns the changes that remove a member."""
-    return CurrentAssignmentChange(member_id, None), TargetChange(member_id, None), MemberChange(member_id, None)
 
 
 def _update_owners(owners: dict[PartitionKey, str], member_id: str, before: CurrentAssignment, after: CurrentAssignment) -> None:

@@ -18,7 +18,6 @@ from raftkafka.base.rules import Rule
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.coordinator.errors import respond_on_commit
 from raftkafka.coordinator.timers import Instant
-from raftkafka.group.consumer.changes import CurrentAssignmentChange
 from raftkafka.group.consumer.consumer_group import ConsumerDraft, ConsumerGroup
 from raftkafka.group.consumer.joining import admit_member, update_member, write
 from raftkafka.group.consumer.leaving import leave, require_identity
@@ -26,7 +25,7 @@ from raftkafka.group.consumer.upgrade import open_for_join
 from raftkafka.group.consumer.values import STATIC_LEAVE_EPOCH, CurrentAssignment, Member
 from raftkafka.group.context import RequestContext
 from raftkafka.group.group_table import GroupTable
-from raftkafka.group.modern.changes import MemberChange, heartbeat_assignment, partitions_in
+from raftkafka.group.modern.changes import CurrentAssignmentChange, MemberChange, heartbeat_assignment, partitions_in
 from raftkafka.group.modern.heartbeat import fenced_epoch, next_interval_ms, require_not_blank, require_room
 from raftkafka.group.modern.values import JOIN_EPOCH, LEAVE_EPOCH, Partitions
 from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse

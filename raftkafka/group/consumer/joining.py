@@ -11,8 +11,7 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.rules import Rule
 from raftkafka.coordinator.runtime import Committed
 from raftkafka.coordinator.timers import Instant
-from raftkafka.group.consumer.changes import CurrentAssignmentChange
-from raftkafka.group.consumer.consumer_group import ConsumerDraft, removal_of_member
+from raftkafka.group.consumer.consumer_group import ConsumerDraft
 from raftkafka.group.consumer.member_timers import start_session_timer, start_timers_after_upgrade, update_revocation_timer
 from raftkafka.group.consumer.reconciliation import TargetAssignment, reconcile
 from raftkafka.group.consumer.target import (
@@ -28,7 +27,7 @@ from raftkafka.group.consumer.timer_keys import cancel_timers
 from raftkafka.group.consumer.upgrade import retire_classic_group
 from raftkafka.group.consumer.values import STATIC_LEAVE_EPOCH, CurrentAssignment, Member
 from raftkafka.group.group_table import GroupTable
-from raftkafka.group.modern.changes import MemberChange, TargetChange
+from raftkafka.group.modern.changes import CurrentAssignmentChange, MemberChange, TargetChange, removal_of_member
 from raftkafka.group.modern.heartbeat import adopt_pacing, write_draft
 from raftkafka.group.modern.values import INITIAL_GROUP_EPOCH, JOIN_EPOCH, Partitions
 from raftkafka.security.authorizer import Client

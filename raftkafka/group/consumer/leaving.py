@@ -13,13 +13,13 @@ from collections.abc import Sequence
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.coordinator.runtime import Committed
 from raftkafka.coordinator.timers import Instant
-from raftkafka.group.consumer.changes import CurrentAssignmentChange
-from raftkafka.group.consumer.consumer_group import ConsumerDraft, ConsumerGroup, removal_of_member
+from raftkafka.group.consumer.consumer_group import ConsumerDraft, ConsumerGroup
 from raftkafka.group.consumer.downgrade import can_downgrade, convert_to_classic, is_large_downgrade, start_downgrade_task
 from raftkafka.group.consumer.target import refresh_group_epoch
 from raftkafka.group.consumer.timer_keys import cancel_timers, revocation_key
 from raftkafka.group.consumer.values import STATIC_LEAVE_EPOCH, CurrentAssignment
 from raftkafka.group.group_table import GroupTable
+from raftkafka.group.modern.changes import CurrentAssignmentChange, removal_of_member
 from raftkafka.group.modern.heartbeat import expire_member, require_member
 from raftkafka.group.modern.values import JOIN_EPOCH
 

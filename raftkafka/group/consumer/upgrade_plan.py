@@ -10,12 +10,12 @@ from raftkafka.base.scheduler import CooperativeTask, for_each
 from raftkafka.coordinator.records import EncodedRecords
 from raftkafka.group.classic_group import ClassicGroup
 from raftkafka.group.classic_group import Member as ClassicMember
-from raftkafka.group.consumer.changes import Change, CurrentAssignmentChange, encode
-from raftkafka.group.consumer.consumer_group import ConsumerGroup, removal_of_member
+from raftkafka.group.consumer.changes import Change, encode
+from raftkafka.group.consumer.consumer_group import ConsumerGroup
 from raftkafka.group.consumer.values import ClassicProtocols, CurrentAssignment, Member
 from raftkafka.group.consumer_protocol import keys_of, read_assignment, read_subscription
 from raftkafka.group.context import TopicResolver
-from raftkafka.group.modern.changes import MemberChange, TargetChange
+from raftkafka.group.modern.changes import CurrentAssignmentChange, MemberChange, TargetChange, removal_of_member
 from raftkafka.group.modern.values import Partitions
 from raftkafka.group.records import group_record
 

@@ -16,6 +16,7 @@ from raftkafka.protocol.framing import read_versioned, write_versioned
 from raftkafka.protocol.messages.consumer_group_heartbeat import Assignment, TopicPartitions
 
 M = TypeVar("M")
+A = TypeVar("A")
 C = TypeVar("C")
 
 Decoders = Mapping[int, tuple[type[Any], type[Any], Callable[[Any, Any], C]]]
@@ -52,6 +53,22 @@ class TargetChange:
 
     member_id: str
     partitions: Partitions | None
+
+
+@attrs.frozen
+class CurrentAssignmentChange(Generic[A]):
+    """Sets a member's current assignment."""
+
+    member_id: str
+    current_assignment: A | None
+
+
+CommonChange = EpochChange | MemberChange[M] | TargetEpochChange | TargetChange | CurrentAssignmentChange[A]
+
+
+def removal_of_member(member_id: str) -> tuple[CommonChange[Any, Any], ...]:
+    """Returns the changes that remove a member."""
+    return CurrentAssignmentChange(member_id, None), TargetChange(member_id, None), MemberChange(member_id, None)
 
 
 def put_or_remove(entries: dict[str, M], key: str, value: M | None) -> None:

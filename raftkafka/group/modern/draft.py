@@ -6,13 +6,13 @@ Invariant: the real group is unchanged until the records are appended to the log
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Generic, TypeVar
+from typing import Any, Generic, TypeVar
 
 from raftkafka.coordinator.records import CoordinatorRecord, EncodedRecords
 from raftkafka.group.modern.changes import EpochChange
 from raftkafka.group.modern.group import G
 
-C = TypeVar("C")
+C = TypeVar("C", bound=Any)
 
 
 class Draft(Generic[G, C]):

@@ -25,13 +25,13 @@ def require_not_blank(**fields: str | None) -> None:
             raise ApiError(ErrorCode.INVALID_REQUEST, f"{name} can't be empty.")
 
 
-def require_member(group: ModernGroup, member_id: str) -> None:
+def require_member(group: ModernGroup[Any, Any], member_id: str) -> None:
     """Raises UNKNOWN_MEMBER_ID unless the member is in the group."""
     if member_id not in group.members:
         raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"Member {member_id} is not a member of group {group.group_id}.")
 
 
-def require_room(group: ModernGroup, member_id: str, group_type: str, max_size: int) -> None:
+def require_room(group: ModernGroup[Any, Any], member_id: str, group_type: str, max_size: int) -> None:
     """Raises GROUP_MAX_SIZE_REACHED if the group is full and the member is not in it."""
     if member_id not in group.members and len(group.members) >= max_size:
         raise ApiError(ErrorCode.GROUP_MAX_SIZE_REACHED, f"The {group_type} group has reached its maximum capacity of {max_size} members.")
@@ -46,7 +46,7 @@ def fenced_epoch(group_type: str, sent: int, current: int, detail: str = "") -> 
     )
 
 
-def next_interval_ms(table: GroupTable, group: ModernGroup, intervals: Intervals, instant: Instant) -> int:
+def next_interval_ms(table: GroupTable, group: ModernGroup[Any, Any], intervals: Intervals, instant: Instant) -> int:
     """Reserves a slot for a member's next heartbeat, and returns the heartbeat interval for the response."""
     wanted_ms = group.pacing.heartbeat_interval_ms(intervals, members=len(group.members), now_ms=instant.now_ms)
     return table.heartbeat_scheduler.take(instant.now_ms, soonest_ms=wanted_ms, latest_ms=intervals.heartbeat_ms)

@@ -55,7 +55,7 @@ def assign_now(draft: Draft[G, Any], assigning: Assigning, instant: Instant) -> 
 
 
 def assign_in_background(
-    table: GroupTable, group: ModernGroup, assignor: Callable[[], Assigning], report: Callable[[], None], *, overhead_us: int = 0
+    table: GroupTable, group: ModernGroup[Any, Any], assignor: Callable[[], Assigning], report: Callable[[], None], *, overhead_us: int = 0
 ) -> None:
     """Starts a task that computes the target assignment of a large group, unless one is running. Members keep their old targets meanwhile.
 
@@ -69,7 +69,7 @@ def assign_in_background(
 
 
 def _assign_in_steps(
-    table: GroupTable, group: ModernGroup, assignor: Callable[[], Assigning], report: Callable[[], None], overhead_us: int
+    table: GroupTable, group: ModernGroup[Any, Any], assignor: Callable[[], Assigning], report: Callable[[], None], overhead_us: int
 ) -> CooperativeTask:
     epoch, pacing = group.epoch, group.pacing
     try:
@@ -94,5 +94,5 @@ def _assign_in_steps(
         pacing.is_assigning = False
 
 
-def _changed(group: ModernGroup, targets: Mapping[str, Partitions]) -> list[TargetChange]:
+def _changed(group: ModernGroup[Any, Any], targets: Mapping[str, Partitions]) -> list[TargetChange]:
     return [TargetChange(member_id, partitions) for member_id, partitions in targets.items() if group.targets.get(member_id) != partitions]

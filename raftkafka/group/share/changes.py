@@ -10,6 +10,8 @@ import attrs
 from raftkafka.base.ids import TopicId
 from raftkafka.coordinator.records import CoordinatorRecord
 from raftkafka.group.modern.changes import (
+    CommonChange,
+    CurrentAssignmentChange,
     Decoders,
     EpochChange,
     MemberChange,
@@ -29,21 +31,13 @@ from raftkafka.protocol.messages import share_group_records as schemas
 
 
 @attrs.frozen
-class ShareAssignmentChange:
-    """Sets a member's current assignment."""
-
-    member_id: str
-    current_assignment: ShareAssignment | None
-
-
-@attrs.frozen
 class StatesChange:
     """Sets which partitions have durable state."""
 
     states: PartitionStates | None
 
 
-Change = EpochChange | MemberChange[Member] | TargetEpochChange | TargetChange | ShareAssignmentChange | StatesChange
+Change = CommonChange[Member, ShareAssignment] | StatesChange
 
 
 def encode(group_id: str, change: Change) -> CoordinatorRecord:
@@ -73,7 +67,7 @@ def encode(group_id: str, change: Change) -> CoordinatorRecord:
             key = schemas.ShareGroupTargetAssignmentMemberKey(group_id=group_id, member_id=member_id)
             if partitions is not None:
                 value = schemas.ShareGroupTargetAssignmentMemberValue(topic_partitions=_topics(partitions))
-        case ShareAssignmentChange(member_id, current_assignment):
+        case CurrentAssignmentChange(member_id, current_assignment):
             key_type = 14
             key = schemas.ShareGroupCurrentMemberAssignmentKey(group_id=group_id, member_id=member_id)
             if current_assignment is not None:
@@ -131,10 +125,10 @@ def _read_member(key: Any, value: Any) -> Change:
 
 def _read_share_assignment(key: Any, value: Any) -> Change:
     if value is None:
-        return ShareAssignmentChange(key.member_id, None)
+        return CurrentAssignmentChange(key.member_id, None)
     partitions = partitions_in(value.assigned_partitions)
     current_assignment = ShareAssignment(epoch=value.member_epoch, previous_epoch=value.previous_member_epoch, partitions=partitions)
-    return ShareAssignmentChange(key.member_id, current_assignment)
+    return CurrentAssignmentChange(key.member_id, current_assignment)
 
 
 def _read_states(key: Any, value: Any) -> Change:

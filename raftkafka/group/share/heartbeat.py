@@ -20,7 +20,7 @@ from raftkafka.coordinator.runtime import Committed
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.context import RequestContext
 from raftkafka.group.group_table import US_PER_TIMER, GroupTable, heartbeat_key
-from raftkafka.group.modern.changes import MemberChange, heartbeat_assignment
+from raftkafka.group.modern.changes import CurrentAssignmentChange, MemberChange, heartbeat_assignment, removal_of_member
 from raftkafka.group.modern.heartbeat import (
     adopt_pacing,
     expire_member,
@@ -32,9 +32,8 @@ from raftkafka.group.modern.heartbeat import (
     write_draft,
 )
 from raftkafka.group.modern.values import JOIN_EPOCH, LEAVE_EPOCH
-from raftkafka.group.share.changes import ShareAssignmentChange
 from raftkafka.group.share.partition_states import initialize_missing
-from raftkafka.group.share.share_group import ShareDraft, ShareGroup, removal_of_member
+from raftkafka.group.share.share_group import ShareDraft, ShareGroup
 from raftkafka.group.share.target import (
     assign,
     has_unassigned_partitions,
@@ -100,7 +99,7 @@ def heartbeat(
         target = frozenset(partition for partition in draft.group.targets.get(member_id, ()) if partition.topic_id in wanted)
         previous_epoch = known.previous_epoch if known.epoch == draft.group.target_epoch else known.epoch
         current_assignment = ShareAssignment(epoch=draft.group.target_epoch, previous_epoch=previous_epoch, partitions=target)
-        draft.put(ShareAssignmentChange(member_id, current_assignment))
+        draft.put(CurrentAssignmentChange(member_id, current_assignment))
     response = ShareGroupHeartbeatResponse(member_id=member_id, member_epoch=current_assignment.epoch)
     is_new = current_assignment is not known and current_assignment.partitions != known.partitions
     if request.subscribed_topic_names is not None or is_new:

@@ -87,15 +87,20 @@ class Member:
         """Whether the member is excused from heartbeats because it is waiting for a JoinGroup or SyncGroup response."""
         return not self.is_new and (self.awaiting_join is not None or self.awaiting_sync is not None)
 
-    def complete_sync(self, response: SyncGroupResponse) -> None:
-        """Responds to the member's pending SyncGroup request, if there is one."""
-        for send in self.take_sync_response(response):
-            send()
-
     def complete_join(self, response: JoinGroupResponse) -> None:
         """Responds to the member's pending JoinGroup request, if there is one."""
         for send in self.take_join_response(response):
             send()
+
+    def reject_pending(self, code: ErrorCode, *, member_id: str | None = None) -> None:
+        """Responds to the member's pending requests with an error. See `take_error_responses`."""
+        for send in self.take_error_responses(code, member_id=member_id):
+            send()
+
+    def take_error_responses(self, code: ErrorCode, *, member_id: str | None = None) -> list[SendResponse]:
+        """Detaches all pending requests, and returns the callbacks that reject them. JoinGroup gets `member_id`, or the member's own."""
+        responses = self.take_join_response(join_error(self.member_id if member_id is None else member_id, code))
+        return responses + self.take_sync_response(SyncGroupResponse(error_code=code))
 
     def take_sync_response(self, response: SyncGroupResponse) -> list[SendResponse]:
         """Detaches the pending SyncGroup request, if any, and returns the callback that responds to it. The caller must run it."""
@@ -158,10 +163,7 @@ class ClassicGroup:
     def replace_static_member(self, old_member_id: str, new_member_id: str) -> Member:
         """Replaces a static member with its new incarnation, and fences the old member id (KIP-345)."""
         old = self.members[old_member_id]
-        old.complete_join(
-            JoinGroupResponse(error_code=ErrorCode.FENCED_INSTANCE_ID, member_id=old_member_id, leader=NO_LEADER, protocol_name="")
-        )
-        old.complete_sync(SyncGroupResponse(error_code=ErrorCode.FENCED_INSTANCE_ID))
+        old.reject_pending(ErrorCode.FENCED_INSTANCE_ID)
         new = attrs.evolve(old, member_id=new_member_id, is_new=False, awaiting_join=None, awaiting_sync=None)
         self.members = {new_member_id if key == old_member_id else key: value for key, value in self.members.items()}
         self.members[new_member_id] = new
@@ -363,6 +365,11 @@ class ClassicGroup:
     def sync_response(self, member: Member) -> SyncGroupResponse:
         """Returns the SyncGroup response with the member's assignment in the current generation."""
         return SyncGroupResponse(protocol_type=self.protocol_type, protocol_name=self.protocol, assignment=member.assignment)
+
+
+def join_error(member_id: str, code: ErrorCode) -> JoinGroupResponse:
+    """Returns an error response. The protocol name is empty because it is not nullable before version 7."""
+    return JoinGroupResponse(error_code=code, member_id=member_id, protocol_name="")
 
 
 def _restored(member: MemberMetadata, protocol: str) -> Member:

@@ -14,7 +14,7 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.timers import Instant
-from raftkafka.group.classic_group import UNKNOWN_MEMBER_ID, ClassicGroup, ClassicGroupState, JoinDone, Member
+from raftkafka.group.classic_group import UNKNOWN_MEMBER_ID, ClassicGroup, ClassicGroupState, JoinDone, Member, join_error
 from raftkafka.group.context import RequestContext
 from raftkafka.group.group_table import GroupTable, heartbeat_key
 from raftkafka.group.rebalance import (
@@ -30,11 +30,6 @@ NEW_MEMBER_JOIN_TIMEOUT_MS = 300_000
 """How long a new member may wait in its first JoinGroup. As in Kafka, there is no config for this."""
 _FIRST_VERSION_REQUIRING_MEMBER_ID = 4
 _FIRST_VERSION_WITH_SKIP_ASSIGNMENT = 9
-
-
-def join_error(member_id: str, code: ErrorCode) -> JoinGroupResponse:
-    """Returns an error response. The protocol name is empty because it is not nullable before version 7."""
-    return JoinGroupResponse(error_code=code, member_id=member_id, protocol_name="")
 
 
 def rejection_of(request: JoinGroupRequest, settings: BrokerSettings) -> JoinGroupResponse | None:

@@ -15,7 +15,6 @@ from raftkafka.base.scheduler import CooperativeTask, for_each
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.classic_group import UNKNOWN_MEMBER_ID, ClassicGroup, ClassicGroupState, Member, SendResponse
 from raftkafka.group.group_table import US_PER_TIMER, GroupTable, heartbeat_key, join_key, sync_key
-from raftkafka.protocol.messages.join_group import JoinGroupResponse
 from raftkafka.protocol.messages.sync_group import SyncGroupResponse
 
 
@@ -200,6 +199,5 @@ def expire_heartbeat(table: GroupTable, group: ClassicGroup, member_id: str, ins
 def remove_member(table: GroupTable, group: ClassicGroup, member: Member) -> None:
     """Removes a member. Its pending requests get UNKNOWN_MEMBER_ID, so that the client joins again as a new member."""
     table.timers.cancel(heartbeat_key(group.group_id, member.member_id))
-    member.complete_join(JoinGroupResponse(member_id=UNKNOWN_MEMBER_ID, error_code=ErrorCode.UNKNOWN_MEMBER_ID, protocol_name=""))
-    member.complete_sync(SyncGroupResponse(error_code=ErrorCode.UNKNOWN_MEMBER_ID))
+    member.reject_pending(ErrorCode.UNKNOWN_MEMBER_ID, member_id=UNKNOWN_MEMBER_ID)
     group.remove(member.member_id)

@@ -10,10 +10,8 @@ from raftkafka.base.scheduler import CooperativeTask
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.classic_group import ClassicGroupState, SendResponse
 from raftkafka.group.group_table import GroupTable
-from raftkafka.group.joining import join_error
 from raftkafka.group.rebalance import prepare_rebalance, schedule_heartbeat, start_session_timers
 from raftkafka.group.removal import expire, remove_offsets_of_topics
-from raftkafka.protocol.messages.sync_group import SyncGroupResponse
 
 _EXPIRY_KEY = ("expiry",)
 
@@ -65,8 +63,7 @@ class GroupShard:
         for group in self.table.classic_groups.values():
             for member in group.members.values():
                 if member.awaiting_join is not None or member.awaiting_sync is not None:
-                    responses += member.take_join_response(join_error(member.member_id, ErrorCode.NOT_COORDINATOR))
-                    responses += member.take_sync_response(SyncGroupResponse(error_code=ErrorCode.NOT_COORDINATOR))
+                    responses += member.take_error_responses(ErrorCode.NOT_COORDINATOR)
                     # A member sends no heartbeats while it is parked, so its session timer may have run out already.
                     schedule_heartbeat(self.table, group, member, instant)
         self.table.respond_all(responses)
@@ -76,8 +73,7 @@ class GroupShard:
         for group in self.table.classic_groups.values():
             group.transition_to(ClassicGroupState.DEAD, instant.wall_ms)
             for member in group.members.values():
-                member.complete_join(join_error(member.member_id, ErrorCode.NOT_COORDINATOR))
-                member.complete_sync(SyncGroupResponse(error_code=ErrorCode.NOT_COORDINATOR))
+                member.reject_pending(ErrorCode.NOT_COORDINATOR)
         self.table.classic_groups.clear()
         self.table.upgrades.clear()
         self.table.guards.clear()

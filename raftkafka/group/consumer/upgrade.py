@@ -22,8 +22,6 @@ from raftkafka.group.modern.changes import EpochChange, TargetEpochChange
 from raftkafka.group.modern.target import metadata_hash
 from raftkafka.group.modern.values import INITIAL_GROUP_EPOCH
 from raftkafka.group.records import group_record
-from raftkafka.protocol.messages.join_group import JoinGroupResponse
-from raftkafka.protocol.messages.sync_group import SyncGroupResponse
 
 
 def open_for_join(table: GroupTable, group_id: str) -> ConsumerDraft:
@@ -87,7 +85,5 @@ def retire_classic_group(table: GroupTable, group_id: str) -> None:
         table.timers.cancel(heartbeat_key(group_id, member_id))
     responses: list[SendResponse] = []
     for member in classic_group.members.values():
-        code = ErrorCode.REBALANCE_IN_PROGRESS
-        responses += member.take_join_response(JoinGroupResponse(error_code=code, member_id=member.member_id, protocol_name=""))
-        responses += member.take_sync_response(SyncGroupResponse(error_code=code))
+        responses += member.take_error_responses(ErrorCode.REBALANCE_IN_PROGRESS)
     table.respond_all(responses)

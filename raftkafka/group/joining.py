@@ -17,13 +17,7 @@ from raftkafka.coordinator.timers import Instant
 from raftkafka.group.classic_group import UNKNOWN_MEMBER_ID, ClassicGroup, ClassicGroupState, JoinDone, Member, join_error
 from raftkafka.group.context import RequestContext
 from raftkafka.group.group_table import GroupTable, heartbeat_key
-from raftkafka.group.rebalance import (
-    complete_join_if_all_joined,
-    expire_heartbeat,
-    prepare_rebalance,
-    rebalance_or_complete_join,
-    schedule_heartbeat,
-)
+from raftkafka.group.rebalance import expire_heartbeat, rebalance_or_complete_join, schedule_heartbeat
 from raftkafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
 
 NEW_MEMBER_JOIN_TIMEOUT_MS = 300_000
@@ -81,12 +75,10 @@ def join(table: GroupTable, request: JoinGroupRequest, context: RequestContext, 
     protocols = {protocol.name: bytes(protocol.metadata) for protocol in request.protocols}
     joining = _Join(request=request, context=context, done=done, instant=instant, protocols=protocols)
     group = table.find(request.group_id)
-    if group is None:
-        if request.member_id != UNKNOWN_MEMBER_ID:
-            joining.reject(request.member_id, ErrorCode.UNKNOWN_MEMBER_ID)
-            return
-        group = table.create(request.group_id, instant)
-    elif table.state.groups[group.group_id] is None:  # A group without a record would disappear with its last offset.
+    if group is None and request.member_id != UNKNOWN_MEMBER_ID:
+        joining.reject(request.member_id, ErrorCode.UNKNOWN_MEMBER_ID)
+        return
+    if group is None or table.state.groups[group.group_id] is None:  # A group without a record would disappear with its last offset.
         group = table.create(request.group_id, instant)
     if not group.accepts(request.member_id, table.settings.group_max_size):
         group.remove(request.member_id)
@@ -135,24 +127,16 @@ def _join_known(table: GroupTable, group: ClassicGroup, joining: _Join) -> None:
     except ApiError as error:
         joining.reject(member_id, error.code)
         return
-    changed = list(member.protocols.items()) != list(joining.protocols.items())
-    match group.state:
-        case ClassicGroupState.PREPARING_REBALANCE:
-            _update_and_rebalance(table, group, joining, member, "joins the rebalance")
-        case ClassicGroupState.COMPLETING_REBALANCE if changed:
-            _update_and_rebalance(table, group, joining, member, "rejoins with changed metadata")
-        case ClassicGroupState.COMPLETING_REBALANCE:
-            # The member may have missed the response to its first JoinGroup, so it gets the same generation again.
-            joining.done(group.join_response(member_id, with_members=group.is_leader(member_id)))
-        case ClassicGroupState.STABLE if group.is_leader(member_id):
-            # The leader may have seen a change that no member's metadata shows, such as new partitions.
-            _update_and_rebalance(table, group, joining, member, "is the leader and joins again")
-        case ClassicGroupState.STABLE if changed:
-            _update_and_rebalance(table, group, joining, member, "rejoins with changed metadata")
-        case ClassicGroupState.STABLE:
-            joining.done(group.join_response(member_id, with_members=False))
-        case _:
-            joining.reject(member_id, ErrorCode.UNKNOWN_MEMBER_ID)
+    if group.state is ClassicGroupState.PREPARING_REBALANCE:
+        _update_and_rebalance(table, group, joining, member, "joins the rebalance")
+    elif group.state is ClassicGroupState.STABLE and group.is_leader(member_id):
+        # The leader may have seen a change that no member's metadata shows, such as new partitions.
+        _update_and_rebalance(table, group, joining, member, "is the leader and joins again")
+    elif list(member.protocols.items()) != list(joining.protocols.items()):
+        _update_and_rebalance(table, group, joining, member, "rejoins with changed metadata")
+    else:
+        # The member may have missed the response to its first JoinGroup, so it gets the same generation again.
+        joining.done(group.join_response(member_id, with_members=group.is_leader(member_id)))
 
 
 def _add_member(table: GroupTable, group: ClassicGroup, joining: _Join, member_id: str) -> None:
@@ -201,16 +185,11 @@ def _replace_static_member(table: GroupTable, group: ClassicGroup, joining: _Joi
     schedule_heartbeat(table, group, member, joining.instant)
     reason = f"static member {member.group_instance_id} is now {member_id}; client reason: {joining.reason}"
     table.observe("group-static-member-replaced", group=group.group_id, old_member=old_member_id, member=member_id)
-    match group.state:
-        case ClassicGroupState.STABLE if group.select_protocol() == group.protocol:
-            _write_replacement(table, group, joining, old=old, member=member, old_leader=old_leader)
-        case ClassicGroupState.STABLE:
-            rebalance_or_complete_join(table, group, reason, joining.instant)
-        case ClassicGroupState.COMPLETING_REBALANCE:
-            # The leader may already have computed an assignment for the old member id.
-            prepare_rebalance(table, group, reason, joining.instant)
-        case _:
-            complete_join_if_all_joined(table, group, joining.instant)
+    if group.state is ClassicGroupState.STABLE and group.select_protocol() == group.protocol:
+        _write_replacement(table, group, joining, old=old, member=member, old_leader=old_leader)
+    else:
+        # In CompletingRebalance, the leader may already have computed an assignment for the old member id.
+        rebalance_or_complete_join(table, group, reason, joining.instant)
 
 
 def _write_replacement(

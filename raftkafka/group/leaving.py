@@ -9,7 +9,7 @@ from raftkafka.coordinator.errors import respond_on_commit
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.classic_group import UNKNOWN_MEMBER_ID, ClassicGroup, ClassicGroupState
 from raftkafka.group.group_table import GroupTable, heartbeat_key
-from raftkafka.group.rebalance import complete_join_if_all_joined, rebalance_or_complete_join, remove_member
+from raftkafka.group.rebalance import rebalance_or_complete_join, remove_member
 from raftkafka.protocol.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse, MemberIdentity, MemberResponse
 
 _FIRST_VERSION_WITH_MEMBERS = 3
@@ -51,10 +51,8 @@ def leave(
         done(response)
         return
     table.observe("group-members-left", group=group.group_id, members=", ".join(left))
-    if group.state in (ClassicGroupState.STABLE, ClassicGroupState.COMPLETING_REBALANCE):
+    if group.state is not ClassicGroupState.EMPTY:
         rebalance_or_complete_join(table, group, f"left: {', '.join(left)}", instant)
-    elif group.state is ClassicGroupState.PREPARING_REBALANCE:
-        complete_join_if_all_joined(table, group, instant)
     table.after_commit(respond_on_commit(response, done), instant)
 
 

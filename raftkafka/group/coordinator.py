@@ -11,7 +11,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Generator, Mapping, Sequence
 from functools import partial
-from typing import TypeVar
+from typing import TypeVar, TypeVarTuple
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
@@ -81,6 +81,7 @@ US_PER_DESCRIBED_GROUP, US_PER_WRITTEN_MEMBER = 20, 10
 MEMBERS_AT_ONCE = 100
 """A response with more members than this is encoded in a step of its own."""
 Described = TypeVar("Described", DescribedConsumerGroup, DescribedShareGroup)
+Ts = TypeVarTuple("Ts")
 
 _GROUP_OPERATIONS = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11
 """The authorized operations on a group when there are no ACLs: READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS and ALTER_CONFIGS."""
@@ -170,9 +171,9 @@ class GroupCoordinator(Coordinator[GroupShard]):
             raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
         return partition_for(group_id, partition_count)
 
-    def _operate(self, group_id: str, operation: Callable[[GroupTable], None], instant: Instant) -> None:
-        """Runs an operation on the table that holds a group. Raises the same errors as `table`."""
-        self._runtime.operate(self._partition_of(group_id), lambda shard: operation(shard.table), instant)
+    def _operate(self, group_id: str, operation: Callable[[GroupTable, *Ts, Instant], None], *arguments: *Ts, instant: Instant) -> None:
+        """Calls `operation(table, *arguments, instant)` with the table that holds a group. Raises the same errors as `table`."""
+        self._runtime.operate(self._partition_of(group_id), lambda shard: operation(shard.table, *arguments, instant), instant)
 
     def _send_state_requests(
         self,
@@ -186,7 +187,7 @@ class GroupCoordinator(Coordinator[GroupShard]):
 
         def on_results(results: Mapping[PartitionKey, ShareStateResult], instant: Instant) -> None:
             try:
-                self._operate(group_id, lambda table: on_current_table(table, results, instant), instant)
+                self._operate(group_id, on_current_table, results, instant=instant)
             except ApiError as error:
                 reject(error)
 
@@ -211,8 +212,7 @@ class GroupCoordinator(Coordinator[GroupShard]):
             respond(rejection)
             return
         try:
-            instant = context.instant
-            self._operate(request.group_id, lambda table: joining.join(table, request, context, respond, instant), instant)
+            self._operate(request.group_id, joining.join, request, context, respond, instant=context.instant)
         except ApiError as error:
             respond(error_response(JoinGroupResponse, error))
 
@@ -220,8 +220,7 @@ class GroupCoordinator(Coordinator[GroupShard]):
         """Handles SyncGroup, versions 0 to 5."""
         try:
             syncing.validate_sync(request, context.api_version)
-            instant = context.instant
-            self._operate(request.group_id, lambda table: syncing.sync(table, request, done, instant), instant)
+            self._operate(request.group_id, syncing.sync, request, done, instant=context.instant)
         except ApiError as error:
             done(error_response(SyncGroupResponse, error))
 
@@ -230,8 +229,7 @@ class GroupCoordinator(Coordinator[GroupShard]):
         code = ErrorCode.NONE
         try:
             _require_group_id(request.group_id)
-            instant = context.instant
-            self._operate(request.group_id, lambda table: syncing.heartbeat(table, request, instant), instant)
+            self._operate(request.group_id, syncing.heartbeat, request, instant=context.instant)
         except ApiError as error:
             # No session expires while the group is loading, so the member does not need to do anything.
             code = ErrorCode.NONE if error.code is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS else client_error(error)
@@ -241,8 +239,7 @@ class GroupCoordinator(Coordinator[GroupShard]):
         """Handles LeaveGroup, versions 0 to 5."""
         try:
             _require_group_id(request.group_id)
-            instant = context.instant
-            self._operate(request.group_id, lambda table: leaving.leave(table, request, context.api_version, done, instant), instant)
+            self._operate(request.group_id, leaving.leave, request, context.api_version, done, instant=context.instant)
         except ApiError as error:
             done(error_response(LeaveGroupResponse, error))
 
@@ -258,8 +255,7 @@ class GroupCoordinator(Coordinator[GroupShard]):
 
         try:
             heartbeat.validate(request, context.api_version, self._settings)
-            instant = context.instant
-            self._operate(request.group_id, lambda table: heartbeat.heartbeat(table, request, context, client, done, instant), instant)
+            self._operate(request.group_id, heartbeat.heartbeat, request, context, client, done, instant=context.instant)
         except ApiError as error:
             done(error_response(ConsumerGroupHeartbeatResponse, error))
 
@@ -271,8 +267,7 @@ class GroupCoordinator(Coordinator[GroupShard]):
 
         try:
             heartbeat.validate(request)
-            instant = context.instant
-            self._operate(request.group_id, lambda table: heartbeat.heartbeat(table, request, context, done, instant), instant)
+            self._operate(request.group_id, heartbeat.heartbeat, request, context, done, instant=context.instant)
         except ApiError as error:
             done(error_response(ShareGroupHeartbeatResponse, error))
 
@@ -290,8 +285,7 @@ class GroupCoordinator(Coordinator[GroupShard]):
             done(response)
 
         try:
-            instant = context.instant
-            self._operate(request.group_id, lambda table: commits.commit(table, request, wanted, context, committed, instant), instant)
+            self._operate(request.group_id, commits.commit, request, wanted, context, committed, instant=context.instant)
         except ApiError as error:
             commits.fail_commits(wanted, client_error(error))
             done(response)
@@ -300,22 +294,18 @@ class GroupCoordinator(Coordinator[GroupShard]):
         self, request: TxnOffsetCommitRequest, context: RequestContext, done: Callable[[TxnOffsetCommitResponse], None]
     ) -> None:
         """Handles TxnOffsetCommit, versions 0 to 6."""
-        response, wanted = transactional_commits.resolve(request, context.api_version, self._topics)
-        adds = context.api_version >= _FIRST_VERSION_WITH_OWN_EPOCH
+        version = context.api_version
+        response, wanted = transactional_commits.resolve(request, version, self._topics)
+        adds = version >= _FIRST_VERSION_WITH_OWN_EPOCH
 
         def reject(code: ErrorCode) -> None:
-            commits.fail_commits(wanted, transactional_commits.error_for_version(code, context.api_version))
+            commits.fail_commits(wanted, transactional_commits.error_for_version(code, version))
             done(response)
 
         def commit(guard: VerificationGuard | None, instant: Instant) -> None:
+            respond = partial(done, response)
             try:
-                self._operate(
-                    request.group_id,
-                    lambda table: transactional_commits.commit(
-                        table, request, context.api_version, wanted, guard, lambda: done(response), instant
-                    ),
-                    instant,
-                )
+                self._operate(request.group_id, transactional_commits.commit, request, version, wanted, guard, respond, instant=instant)
             except ApiError as error:
                 reject(client_error(error))
 
@@ -543,10 +533,9 @@ class GroupCoordinator(Coordinator[GroupShard]):
         """Handles AlterShareGroupOffsets, version 0."""
         from raftkafka.group.share import offsets  # deferred to shorten startup
 
-        instant = context.instant
         try:
             _require_group_id(request.group_id)
-            self._operate(request.group_id, lambda table: offsets.alter(table, request, done, instant), instant)
+            self._operate(request.group_id, offsets.alter, request, done, instant=context.instant)
         except ApiError as error:
             done(error_response(AlterShareGroupOffsetsResponse, error))
 
@@ -556,10 +545,9 @@ class GroupCoordinator(Coordinator[GroupShard]):
         """Handles DeleteShareGroupOffsets, version 0."""
         from raftkafka.group.share import offsets  # deferred to shorten startup
 
-        instant = context.instant
         try:
             _require_group_id(request.group_id)
-            self._operate(request.group_id, lambda table: offsets.delete(table, request, done, instant), instant)
+            self._operate(request.group_id, offsets.delete, request, done, instant=context.instant)
         except ApiError as error:
             done(error_response(DeleteShareGroupOffsetsResponse, error))
 
@@ -615,8 +603,7 @@ class GroupCoordinator(Coordinator[GroupShard]):
         """Handles OffsetDelete, version 0."""
         try:
             _require_group_id(request.group_id)
-            instant = context.instant
-            self._operate(request.group_id, lambda table: removal.delete_offsets(table, request, self._topics, done, instant), instant)
+            self._operate(request.group_id, removal.delete_offsets, request, self._topics, done, instant=context.instant)
         except ApiError as error:
             done(error_response(OffsetDeleteResponse, error))
 

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Generic
 
+from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.observed import ObservedEvent
+from raftkafka.coordinator.partitions import partition_for
 from raftkafka.coordinator.runtime import CoordinatorRuntime, S
 from raftkafka.coordinator.timers import Instant
 
@@ -14,6 +16,15 @@ class Coordinator(Generic[S]):
     """A coordinator that stores its state in the partitions of an internal topic. A subclass adds the requests."""
 
     _runtime: CoordinatorRuntime[S]
+    _partition_count: Callable[[], int]
+    """Returns the number of partitions of the internal topic, or 0 if it does not exist yet."""
+
+    def _partition_of(self, key: str) -> int:
+        """Returns the partition that stores a key. Raises COORDINATOR_NOT_AVAILABLE if the internal topic does not exist yet."""
+        partition_count = self._partition_count()
+        if not partition_count:
+            raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+        return partition_for(key, partition_count)
 
     def elected(self, partition: int, leader_epoch: int, now_ms: int, wall_ms: int) -> None:
         """Starts loading a partition that this node now leads."""

@@ -34,7 +34,7 @@ from __future__ import annotations
 
 import enum
 from collections import Counter, deque
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Hashable, Iterable, Sequence
 from typing import Generic, Protocol, TypeVar
 
 from raftkafka.base.errors import ApiError, CorruptRecord, DiskError, ErrorCode
@@ -199,6 +199,15 @@ class ShardHandle:
     def run_task(self, work: CooperativeTask, *, at_once: bool = False) -> None:
         """Runs a task for as long as the shard is active. With `at_once`, a short task completes before this returns."""
         self._runtime.run_task(self, work, at_once=at_once)
+
+    def run_periodically(self, key: Hashable, interval_ms: int, work: Callable[[], CooperativeTask], instant: Instant) -> None:
+        """Starts a new task after each interval. `key` identifies its timer."""
+
+        def run(later: Instant) -> None:
+            self.run_task(work())
+            self.run_periodically(key, interval_ms, work, later)
+
+        self.timers.schedule(key, instant.now_ms + interval_ms, run, is_fixed=True)
 
     def send_responses(self, responses: CooperativeTask) -> None:
         """Runs a task that sends responses that are already final. The task continues even if the shard's term ends."""
@@ -492,6 +501,10 @@ class CoordinatorRuntime(Generic[S]):
         term = self._terms.get(partition)
         is_active = term is not None and term.phase is _Phase.ACTIVE and term.handle.leader_epoch == leader_epoch
         return term.shard if term is not None and is_active else None
+
+    def all_shards(self) -> list[S]:
+        """Returns the shards of all partitions, except those that failed to load. Raises the errors of `shard`."""
+        return [self.shard(partition) for partition, term in sorted(self._terms.items()) if term.phase is not _Phase.FAILED]
 
     def active_shards(self) -> list[S]:
         """Returns the active shards, even during a lapse. The caller may give them tasks, but must not respond from their state."""

@@ -21,7 +21,6 @@ from raftkafka.config.broker import BrokerSettings
 from raftkafka.config.group import GroupConfig
 from raftkafka.coordinator.base import Coordinator
 from raftkafka.coordinator.errors import client_error, error_response
-from raftkafka.coordinator.partitions import partition_for as partition_for
 from raftkafka.coordinator.runtime import CoordinatorLog, CoordinatorRuntime, ShardHandle
 from raftkafka.coordinator.share_states import SendStateRequests, ShareStateRequests, ShareStateResult, StateApi
 from raftkafka.coordinator.timers import Instant
@@ -141,6 +140,7 @@ class GroupCoordinator(Coordinator[GroupShard]):
         self.verifies = True
         """The config `transaction.partition.verification.enable`. It applies to producers that send AddOffsetsToTxn themselves."""
         self._topics = topics
+        self._partition_count = partial(topics.partition_count, OFFSETS_TOPIC)
         self._scheduler = scheduler
         self._failures = failures or Failures()
         self._settings = settings
@@ -164,12 +164,6 @@ class GroupCoordinator(Coordinator[GroupShard]):
     def table(self, group_id: str) -> GroupTable:
         """Returns the table that holds a group. Raises NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE or COORDINATOR_LOAD_IN_PROGRESS."""
         return self._runtime.shard(self._partition_of(group_id)).table
-
-    def _partition_of(self, group_id: str) -> int:
-        partition_count = self._topics.partition_count(OFFSETS_TOPIC)
-        if not partition_count:
-            raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
-        return partition_for(group_id, partition_count)
 
     def _operate(self, group_id: str, operation: Callable[[GroupTable, *Ts, Instant], None], *arguments: *Ts, instant: Instant) -> None:
         """Calls `operation(table, *arguments, instant)` with the table that holds a group. Raises the same errors as `table`."""
@@ -557,15 +551,12 @@ class GroupCoordinator(Coordinator[GroupShard]):
         if self._runtime.is_paused:
             done(ListGroupsResponse(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE))
             return
-        response = ListGroupsResponse()
-        for partition in self._runtime.partitions():
-            try:
-                response.groups += overview.list_groups(self._runtime.shard(partition).table, request)
-            except ApiError as error:
-                if error.code is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
-                    done(ListGroupsResponse(error_code=error.code))
-                    return
-        done(response)
+        try:
+            shards = self._runtime.all_shards()
+        except ApiError as error:
+            done(ListGroupsResponse(error_code=error.code))
+            return
+        done(ListGroupsResponse(groups=[group for shard in shards for group in overview.list_groups(shard.table, request)]))
 
     def delete_groups(self, request: DeleteGroupsRequest, context: RequestContext, done: Callable[[DeleteGroupsResponse], None]) -> None:
         """Handles DeleteGroups, versions 0 to 3."""

@@ -84,6 +84,7 @@ class GroupTable:
         self.now = handle.now
         self.timers = handle.timers
         self.run_task = handle.run_task
+        self.run_periodically = handle.run_periodically
         self._send_responses = handle.send_responses
         self.guards: VerificationGuards = {}
         """The verification guards of producers whose transactions are being verified before their first offset commit."""

@@ -55,7 +55,7 @@ class GroupShard:
             yield from start_share_timers(table, share_group)
         if table.state.unreadable_count:
             table.observe("group-records-unreadable", count=table.state.unreadable_count)
-        self._schedule_expiry(instant)
+        table.run_periodically(_EXPIRY_KEY, table.settings.offsets_retention_check_interval_ms, lambda: expire(table), instant)
 
     def release_parked(self, instant: Instant) -> None:
         """Rejects parked JoinGroup and SyncGroup requests. Their members stay in the group, and can send them again."""
@@ -81,12 +81,3 @@ class GroupShard:
     def remove_offsets_of_topics(self, topics: Mapping[str, TopicId]) -> None:
         """Starts a background task that removes the offsets of deleted topics."""
         self.table.run_task(remove_offsets_of_topics(self.table, topics))
-
-    def _schedule_expiry(self, instant: Instant) -> None:
-        def run(later: Instant) -> None:
-            self.table.run_task(expire(self.table))
-            self._schedule_expiry(later)
-
-        self.table.timers.schedule(
-            _EXPIRY_KEY, instant.now_ms + self.table.settings.offsets_retention_check_interval_ms, run, is_fixed=True
-        )

@@ -9,14 +9,13 @@ import contextlib
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
 
-from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.base.errors import ApiError
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.base.rules import NO_RULES, Rules
 from raftkafka.base.scheduler import CooperativeScheduler, CooperativeTask
 from raftkafka.coordinator.base import Coordinator
 from raftkafka.coordinator.errors import error_response
-from raftkafka.coordinator.partitions import partition_for
 from raftkafka.coordinator.records import LogEntry, LogRecord
 from raftkafka.coordinator.runtime import CoordinatorLog, CoordinatorRuntime, ShardHandle, ignore_result
 from raftkafka.coordinator.share_states import (
@@ -177,15 +176,11 @@ class ShareCoordinator(Coordinator[ShareShard]):
         done: Callable[[PartitionKey, ShareStateResult, Instant], None],
         instant: Instant,
     ) -> None:
-        count = self._partition_count()
-        if not count:
-            raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
-
         def on_result(result: ShareStateResult, later: Instant) -> None:
             if api is StateApi.WRITE:
                 self.write_times_ms[later.now_ms - instant.now_ms] += 1
             done(key.partition, result, later)
 
         self._runtime.operate(
-            partition_for(str(key), count), lambda shard: shard.handle_request(api, key, state_request, on_result, instant), instant
+            self._partition_of(str(key)), lambda shard: shard.handle_request(api, key, state_request, on_result, instant), instant
         )

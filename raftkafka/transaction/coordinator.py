@@ -24,7 +24,6 @@ from raftkafka.base.scheduler import CooperativeScheduler
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.coordinator.base import Coordinator
 from raftkafka.coordinator.errors import client_error
-from raftkafka.coordinator.partitions import partition_for
 from raftkafka.coordinator.runtime import CoordinatorLog, CoordinatorRuntime, ShardHandle
 from raftkafka.coordinator.timers import Instant
 from raftkafka.protocol.messages.describe_transactions import DescribeTransactionsRequest, DescribeTransactionsResponse
@@ -118,7 +117,7 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
             disabled_rules=settings.disabled_rules,
             failures=failures,
         )
-        self._topics = topics
+        self._partition_count = lambda: topics.partition_count(TRANSACTIONS_TOPIC)
         self._settings = settings
         self._cluster_version = cluster_version
         self._allocate = allocate_producer_id
@@ -164,12 +163,6 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
         self._markers.on_markers_response(batch, response)
 
     # --- processing a request
-
-    def _partition_of(self, transactional_id: str) -> int:
-        partition_count = self._topics.partition_count(TRANSACTIONS_TOPIC)
-        if not partition_count:
-            raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
-        return partition_for(transactional_id, partition_count)
 
     def _begin(self, request: _Request, instant: Instant) -> None:
         """Processes a request, now or once it can proceed, and sends its response."""
@@ -400,15 +393,9 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
             return
         try:
             wanted = overview.ListFilters(request, wall_ms=wall_ms)
+            shards = self._runtime.all_shards()
         except ApiError as error:
             done(ListTransactionsResponse(error_code=error.code))
             return
-        response = ListTransactionsResponse(unknown_state_filters=wanted.unknown_states)
-        for partition in self._runtime.partitions():
-            try:
-                response.transaction_states += overview.list_transactions(self._runtime.shard(partition).state, wanted)
-            except ApiError as error:
-                if error.code is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
-                    done(ListTransactionsResponse(error_code=error.code))
-                    return
-        done(response)
+        states = [state for shard in shards for state in overview.list_transactions(shard.state, wanted)]
+        done(ListTransactionsResponse(unknown_state_filters=wanted.unknown_states, transaction_states=states))

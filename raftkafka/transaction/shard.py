@@ -99,10 +99,10 @@ class TransactionShard:
                 yield STEP_US // 2
         if self.state.unreadable_count:
             self._handle.observe("transaction-records-unreadable", count=self.state.unreadable_count)
-        self._repeat(
-            _TIMEOUTS_KEY, self._settings.transaction_abort_timed_out_transaction_cleanup_interval_ms, self._abort_timed_out, instant
-        )
-        self._repeat(_EXPIRY_KEY, self._settings.transaction_remove_expired_transaction_cleanup_interval_ms, self._expire, instant)
+        abort_interval_ms = self._settings.transaction_abort_timed_out_transaction_cleanup_interval_ms
+        expiry_interval_ms = self._settings.transaction_remove_expired_transaction_cleanup_interval_ms
+        self._handle.run_periodically(_TIMEOUTS_KEY, abort_interval_ms, self._abort_timed_out, instant)
+        self._handle.run_periodically(_EXPIRY_KEY, expiry_interval_ms, self._expire, instant)
 
     def end(self, instant: Instant) -> None:
         """Stops sending markers, and fails the parked requests with NOT_COORDINATOR."""
@@ -214,13 +214,6 @@ class TransactionShard:
         self._resume(transactional_id, instant)
 
     # --- periodic checks
-
-    def _repeat(self, key: tuple[str], interval_ms: int, work: Callable[[], CooperativeTask], instant: Instant) -> None:
-        def run(later: Instant) -> None:
-            self._handle.run_task(work())
-            self._repeat(key, interval_ms, work, later)
-
-        self._handle.timers.schedule(key, instant.now_ms + interval_ms, run, is_fixed=True)
 
     def _abort_timed_out(self) -> CooperativeTask:
         """Aborts the transactions that have been open for longer than their `transaction.timeout.ms`."""

@@ -46,9 +46,7 @@ def leave(
         # The member that returns starts at the join epoch, and owns the partitions from then on.
         kept = dict.fromkeys(before.assigned, JOIN_EPOCH)
         away = CurrentAssignment(epoch=STATIC_LEAVE_EPOCH, previous_epoch=before.previous_epoch, assigned=kept)
-        draft = ConsumerDraft(group)
-        draft.put(CurrentAssignmentChange(member_id, away))
-        table.append(draft.records(), committed, instant)
+        table.append([group.record(CurrentAssignmentChange(member_id, away))], committed, instant)
         table.timers.cancel(revocation_key(group.group_id, member_id))
         table.observe("group-static-member-left", group=group.group_id, member=member_id, instance=instance_id)
     else:

@@ -19,10 +19,10 @@ from raftkafka.coordinator.share_states import NO_START_OFFSET, ShareStateReques
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.group_table import GroupTable
-from raftkafka.group.modern.changes import EpochChange
+from raftkafka.group.modern.changes import EpochChange, by_topic
 from raftkafka.group.share.changes import StatesChange
 from raftkafka.group.share.share_group import ShareDraft, ShareGroup
-from raftkafka.group.share.values import PartitionStates, TopicStates
+from raftkafka.group.share.values import TopicStates
 
 Topics = Mapping[TopicId, TopicStates]
 Results = Mapping[PartitionKey, ShareStateResult]
@@ -35,7 +35,7 @@ def initialize_missing(table: GroupTable, group: ShareGroup, instant: Instant) -
     missing = _missing(group, table.topics)
     if not missing or group.is_initializing:
         return
-    initialize(table, group, dict.fromkeys(_keys(missing), NO_START_OFFSET), _ignore_result, instant)
+    initialize(table, group, dict.fromkeys(missing, NO_START_OFFSET), _ignore_result, instant)
 
 
 def _ignore_result(error: ApiError | None) -> None:
@@ -108,10 +108,8 @@ def _record_initialized(table: GroupTable, group_id: str, results: Results, done
         initializing=_without(group.states.initializing, begun),
         initialized=_with(group.states.initialized, _by_topic(begun, table.topics)),
     )
-    draft = ShareDraft(group)
-    draft.put(StatesChange(states))
     group.pacing.changed_ms = instant.now_ms
-    table.append(draft.records(), lambda error, _: done(error or rejection), instant)
+    table.append([group.record(StatesChange(states))], lambda error, _: done(error or rejection), instant)
 
 
 def _first_error(results: Results) -> ApiError | None:
@@ -129,13 +127,6 @@ def delete(
         if topic_id in topics:  # an earlier attempt failed halfway, and its leftover state would fence a new group with this id
             keys += [PartitionKey(topic_id, number) for number in range(table.topics.partition_count(name))]
 
-    def rest(states: PartitionStates, *, deleting: Mapping[TopicId, str]) -> PartitionStates:
-        return PartitionStates(
-            initializing={topic_id: topic for topic_id, topic in states.initializing.items() if topic_id not in topics},
-            initialized={topic_id: topic for topic_id, topic in states.initialized.items() if topic_id not in topics},
-            deleting=deleting,
-        )
-
     def failed(error: ApiError) -> None:
         done(error, instant)
 
@@ -150,18 +141,15 @@ def delete(
         if known is None or rejection is not None:
             done(rejection or ApiError(ErrorCode.GROUP_ID_NOT_FOUND), later)
             return
-        draft = ShareDraft(known)
         left = {topic_id: name for topic_id, name in known.states.deleting.items() if topic_id not in topics}
-        draft.put(StatesChange(attrs.evolve(known.states, deleting=left)))
-        current.append(draft.records(), done, later)
+        current.append([known.record(StatesChange(attrs.evolve(known.states, deleting=left)))], done, later)
 
     if not keys:
         table.after_commit(done, instant)
         return
     names = {topic_id: table.topics.name_of(topic_id) or "" for topic_id in topics}
-    draft = ShareDraft(group)
-    draft.put(StatesChange(rest(group.states, deleting={**group.states.deleting, **names})))
-    table.append(draft.records(), on_intent_committed, instant)
+    states = attrs.evolve(group.states.without(topics), deleting={**group.states.deleting, **names})
+    table.append([group.record(StatesChange(states))], on_intent_committed, instant)
 
 
 def delete_group(table: GroupTable, group_id: str, done: Callable[[ErrorCode], None], instant: Instant) -> None:
@@ -196,29 +184,23 @@ def delete_group(table: GroupTable, group_id: str, done: Callable[[ErrorCode], N
         on_deleted(error, instant)
 
 
-def _missing(group: ShareGroup, topics: TopicResolver) -> dict[TopicId, TopicStates]:
+def _missing(group: ShareGroup, topics: TopicResolver) -> list[PartitionKey]:
     """Returns the subscribed partitions whose state is not initialized."""
-    missing: dict[TopicId, TopicStates] = {}
+    missing: list[PartitionKey] = []
     for name in sorted(group.topics):
         topic_id = topics.id_of(name)
-        if topic_id is None or not topics.partition_count(name):
+        if topic_id is None:
             continue
         known = group.states.initialized.get(topic_id)
+        initialized = frozenset() if known is None else known.partitions
         count = topics.partition_count(name)
-        if known is None or len(known.partitions) < count:
-            missing[topic_id] = TopicStates(name, frozenset(range(count)) - (known.partitions if known is not None else frozenset()))
+        if len(initialized) < count:
+            missing += [PartitionKey(topic_id, number) for number in range(count) if number not in initialized]
     return missing
 
 
-def _keys(topics: Topics) -> list[PartitionKey]:
-    return [PartitionKey(topic_id, number) for topic_id, topic in topics.items() for number in sorted(topic.partitions)]
-
-
 def _by_topic(keys: Collection[PartitionKey], topics: TopicResolver) -> dict[TopicId, TopicStates]:
-    found: dict[TopicId, set[int]] = {}
-    for topic_id, number in keys:
-        found.setdefault(topic_id, set()).add(number)
-    return {topic_id: TopicStates(topics.name_of(topic_id) or "", frozenset(numbers)) for topic_id, numbers in found.items()}
+    return {topic_id: TopicStates(topics.name_of(topic_id) or "", frozenset(numbers)) for topic_id, numbers in by_topic(keys).items()}
 
 
 def _with(topics: Topics, more: Topics) -> dict[TopicId, TopicStates]:

@@ -10,8 +10,6 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import count
 
-import attrs
-
 from raftkafka.base.ids import PartitionKey, TopicId, partition_keys
 from raftkafka.base.scheduler import INLINE_BUDGET_US
 from raftkafka.coordinator.timers import Instant
@@ -48,14 +46,9 @@ def has_unassigned_partitions(group: ShareGroup) -> bool:
 def _forget_deleted_topics(draft: ShareDraft, topics: TopicResolver) -> None:
     """Drops deleted topics from the group's partition states. The share coordinator deletes their durable state on its own."""
     states = draft.group.states
-    kept = attrs.evolve(
-        states,
-        initializing={topic_id: topic for topic_id, topic in states.initializing.items() if topics.name_of(topic_id) is not None},
-        initialized={topic_id: topic for topic_id, topic in states.initialized.items() if topics.name_of(topic_id) is not None},
-        deleting={topic_id: name for topic_id, name in states.deleting.items() if topics.name_of(topic_id) is not None},
-    )
-    if kept != states:
-        draft.put(StatesChange(kept))
+    deleted = {topic_id for topic_id in states.topic_ids if topics.name_of(topic_id) is None}
+    if deleted:
+        draft.put(StatesChange(states.without(deleted)))
 
 
 def assign(table: GroupTable, draft: ShareDraft, instant: Instant) -> None:

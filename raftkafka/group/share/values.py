@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
 import attrs
@@ -51,6 +51,14 @@ class PartitionStates:
     def topic_ids(self) -> set[TopicId]:
         """All topics that may have state in the share coordinator."""
         return {*self.initializing, *self.initialized, *self.deleting}
+
+    def without(self, topic_ids: Collection[TopicId]) -> PartitionStates:
+        """Returns the states of all other topics."""
+        return PartitionStates(
+            initializing={topic_id: topic for topic_id, topic in self.initializing.items() if topic_id not in topic_ids},
+            initialized={topic_id: topic for topic_id, topic in self.initialized.items() if topic_id not in topic_ids},
+            deleting={topic_id: name for topic_id, name in self.deleting.items() if topic_id not in topic_ids},
+        )
 
     @property
     def known(self) -> frozenset[PartitionKey]:

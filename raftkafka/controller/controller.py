@@ -55,7 +55,7 @@ from raftkafka.controller.leader_changes import unsafe_without_epoch_bumps
 from raftkafka.controller.pending_responses import PendingResponse, PendingResponses
 from raftkafka.controller.policy import MIN_INSYNC_REPLICAS
 from raftkafka.controller.producer_ids import decide_allocate_producer_ids
-from raftkafka.controller.requests import ControllerReply, ControllerRequest, error_reply
+from raftkafka.controller.requests import ControllerReply, ControllerRequest, ControlRequest, error_reply
 from raftkafka.controller.sessions import BrokerSessions
 from raftkafka.controller.topics.creation import decide_create_partitions, decide_create_topics
 from raftkafka.controller.topics.deletion import decide_delete_topics
@@ -285,13 +285,18 @@ class QuorumController:
     def handle(
         self, request: ControllerRequest, done: Callable[[ControllerReply], None], now_ms: int, *, charge: Charge = charge_nothing
     ) -> None:
-        """Decides a request. Calls `done` with the response, either now or once the decision is committed or applied."""
+        """Decides a request. Calls `done` with the response, either now or once the decision is committed or applied.
+
+        A request with `validate_only` gets its response, but changes nothing.
+        """
         try:
             if not self._active:
                 raise ApiError(ErrorCode.NOT_CONTROLLER, "this node is not the active controller")
             decision = self._decide(request, charge, now_ms)
-            if isinstance(request, _WITHOUT_TIMEOUT) and not getattr(request, "validate_only", False):
-                decision = attrs.evolve(decision, applied_by_ms=now_ms + self._sessions.longest_timeout_ms)
+            if getattr(request, "validate_only", False):
+                decision = Decision(reply=decision.reply)
+            else:
+                decision = self._with_deadline(request, decision, now_ms)
             offset = self._append(decision.records, now_ms)
         except Exception as error:  # This is safe to catch, because a decision changes no metadata until it is appended.
             rejection = (
@@ -334,27 +339,27 @@ class QuorumController:
                 current_registration(image, request.node_id, request.broker_epoch)
                 return decide_assign_replicas(image, request, settings)
             case CreateTopicsRequest():
-                return decide_create_topics(image, request, settings, self._rng, charge, now_ms)
+                return decide_create_topics(image, request, settings, self._rng, charge)
             case DeleteTopicsRequest():
-                return decide_delete_topics(image, request, settings, charge, now_ms)
+                return decide_delete_topics(image, request, settings, charge)
             case CreatePartitionsRequest():
-                return decide_create_partitions(image, request, self._rng, charge, now_ms)
+                return decide_create_partitions(image, request, self._rng, charge)
             case IncrementalAlterConfigsRequest():
                 return decide_incremental_alter_configs(image, request, settings)
             case AlterConfigsRequest():
                 return decide_alter_configs(image, request, settings)
             case AlterPartitionReassignmentsRequest():
-                return decide_alter_reassignments(image, request, settings, now_ms)
+                return decide_alter_reassignments(image, request, settings)
             case ListPartitionReassignmentsRequest():
                 return list_reassignments(image, request)
             case ElectLeadersRequest():
-                return decide_elect_leaders(image, request, self._log_reports, settings, now_ms)
+                return decide_elect_leaders(image, request, self._log_reports, settings)
             case BalanceClusterRequest():
                 return decide_balance(image, request, self._balancer, now_ms)
             case AlterClientQuotasRequest():
                 return decide_alter_client_quotas(image, request)
             case UpdateFeaturesRequest():
-                return decide_update_features(image, request, now_ms)
+                return decide_update_features(image, request)
             case CreateAclsRequest():
                 return decide_create_acls(image, request)
             case DeleteAclsRequest():
@@ -367,6 +372,17 @@ class QuorumController:
                 return Decision(reply=reply, records=records, observed=[observed("broker-unregistered", node=request.broker_id)])
             case _:
                 assert_never(request)
+
+    def _with_deadline(self, request: ControllerRequest, decision: Decision, now_ms: int) -> Decision:
+        """Makes the response to an admin request wait until all live brokers have applied the change, or until its timeout.
+
+        A request that has a timeout field and changes nothing does not wait, except for UpdateFeatures.
+        """
+        if isinstance(request, _WITHOUT_TIMEOUT):
+            return attrs.evolve(decision, applied_by_ms=now_ms + self._sessions.longest_timeout_ms)
+        if isinstance(request, ControlRequest) or not (decision.records or isinstance(request, UpdateFeaturesRequest)):
+            return decision
+        return attrs.evolve(decision, applied_by_ms=now_ms + max(request.timeout_ms, 0))
 
     def _is_plain_renewal(self, request: BrokerHeartbeat) -> bool:
         """Returns whether no uncommitted record affects this broker. The response can then skip the commit, which protects its lease."""

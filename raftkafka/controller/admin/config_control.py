@@ -84,7 +84,7 @@ def decide_incremental_alter_configs(image: MetadataImage, request: IncrementalA
         changes = [ConfigChange(name=config.name, operation=config.config_operation, value=config.value) for config in resource.configs]
         error = alteration.add(resource.resource_type, resource.resource_name, changes)
         responses.append(resource_response(resource, error))
-    return alteration.decision(IncrementalAlterConfigsResponse(responses=responses), validate_only=request.validate_only)
+    return alteration.decision(IncrementalAlterConfigsResponse(responses=responses))
 
 
 def decide_alter_configs(image: MetadataImage, request: AlterConfigsRequest, settings: BrokerSettings) -> Decision:
@@ -99,7 +99,7 @@ def decide_alter_configs(image: MetadataImage, request: AlterConfigsRequest, set
                 changes.append(ConfigChange(name=name, operation=Operation.DELETE, value=None))
         error = alteration.add(resource.resource_type, resource.resource_name, changes)
         responses.append(resource_response(resource, error))
-    return alteration.decision(AlterConfigsResponse(responses=responses), validate_only=request.validate_only)
+    return alteration.decision(AlterConfigsResponse(responses=responses))
 
 
 class _Alteration:
@@ -124,9 +124,7 @@ class _Alteration:
             return error
         return None
 
-    def decision(self, reply: object, *, validate_only: bool) -> Decision:
-        if validate_only or not self._records:
-            return Decision(reply=reply)
+    def decision(self, reply: object) -> Decision:
         records: list[Record] = list(self._records)
         observations = [
             observed("config-changed", resource=f"{ResourceType(r.resource_type).name.lower()}:{r.resource_name}", name=r.name)

@@ -46,7 +46,7 @@ KRAFT_VERSION = "kraft.version"
 _UPGRADE, _SAFE_DOWNGRADE, _UNSAFE_DOWNGRADE = 1, 2, 3
 
 
-def decide_update_features(image: MetadataImage, request: UpdateFeaturesRequest, now_ms: int) -> Decision:
+def decide_update_features(image: MetadataImage, request: UpdateFeaturesRequest) -> Decision:
     """Sets all requested levels. Raises INVALID_UPDATE_VERSION if any of them is invalid."""
     names = [update.feature for update in request.feature_updates]
     if not names:
@@ -67,13 +67,10 @@ def decide_update_features(image: MetadataImage, request: UpdateFeaturesRequest,
         if update.feature != KRAFT_VERSION and image.features.get(update.feature, 0) != update.max_version_level
     }
     reply = UpdateFeaturesResponse(results=[UpdatableFeatureResult(feature=name) for name in names])
-    if request.validate_only:
-        return Decision(reply=reply)
     return Decision(
         reply=reply,
         records=[FeatureLevelRecord(name=name, level=level) for name, level in sorted(changes.items())],
         observed=[observed("features-changed", **dict(sorted(changes.items())))] if changes else [],
-        applied_by_ms=now_ms + max(request.timeout_ms, 0),
     )
 
 

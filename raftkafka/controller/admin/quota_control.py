@@ -72,8 +72,6 @@ def decide_alter_client_quotas(image: MetadataImage, request: AlterClientQuotasR
             code, message = error.code, error.message
         entries.append(AlteredEntryData(error_code=code, error_message=message, entity=entity_data(entry.entity)))
     reply = AlterClientQuotasResponse(entries=entries)
-    if request.validate_only:
-        return Decision(reply=reply)
     return Decision(
         reply=reply,
         records=records,

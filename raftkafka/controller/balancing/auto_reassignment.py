@@ -99,10 +99,10 @@ def throttle_conflict(image: MetadataImage, move: ReplicaMove) -> str:
     return ""
 
 
-def decide_begin(image: MetadataImage, move: ReplicaMove, settings: BrokerSettings, *, bytes_in: float, why: str, now_ms: int) -> Decision:
+def decide_begin(image: MetadataImage, move: ReplicaMove, settings: BrokerSettings, *, bytes_in: float, why: str) -> Decision:
     """Starts moving one replica. The caller has checked `why_no_move` and `throttle_conflict`."""
     topic = image.topics.by_id[move.key.topic_id].name
-    decision = _reassign(image, topic, move.key.partition, move.new_replicas, settings, now_ms)
+    decision = _reassign(image, topic, move.key.partition, move.new_replicas, settings)
     if not decision.records:
         return Decision()
     rate = max(settings.leader_rebalance_replica_throttle_bytes_per_second, round(CATCH_UP_FACTOR * bytes_in))
@@ -121,10 +121,10 @@ def decide_begin(image: MetadataImage, move: ReplicaMove, settings: BrokerSettin
         rate=rate,
         why=why,
     )
-    return attrs.evolve(decision, records=[*configs, *decision.records], observed=[event, *decision.observed], applied_by_ms=None)
+    return Decision(records=[*configs, *decision.records], observed=[event, *decision.observed])
 
 
-def decide_end(image: MetadataImage, settings: BrokerSettings, *, bytes_in: float = 0.0, now_ms: int) -> Decision:
+def decide_end(image: MetadataImage, settings: BrokerSettings, *, bytes_in: float = 0.0) -> Decision:
     """Removes the throttle and the marker once the move has ended, or cancels the move if the target broker is down.
 
     While the move is in progress, raises the throttle if the produce rate `bytes_in` has outgrown it.
@@ -138,7 +138,7 @@ def decide_end(image: MetadataImage, settings: BrokerSettings, *, bytes_in: floa
     if topic is not None and partition is not None and auto_move.added in partition.adding_replicas:
         if target is not None and target.is_active:
             return _raise_throttle(image, auto_move, topic.name, bytes_in)
-        cancelled = _reassign(image, topic.name, auto_move.key.partition, None, settings, now_ms)
+        cancelled = _reassign(image, topic.name, auto_move.key.partition, None, settings)
         event = observed(
             "replica-move-cancelled",
             partition=f"{topic.name}-{auto_move.key.partition}",
@@ -158,12 +158,10 @@ def decide_end(image: MetadataImage, settings: BrokerSettings, *, bytes_in: floa
     return Decision(records=records, observed=[observed("replica-move-ended", partition=name, target=auto_move.added, done=has_it)])
 
 
-def _reassign(
-    image: MetadataImage, topic: str, partition: int, replicas: NodeIds | None, settings: BrokerSettings, now_ms: int
-) -> Decision:
+def _reassign(image: MetadataImage, topic: str, partition: int, replicas: NodeIds | None, settings: BrokerSettings) -> Decision:
     wanted = ReassignablePartition(partition_index=partition, replicas=None if replicas is None else list(replicas))
     request = AlterPartitionReassignmentsRequest(topics=[ReassignableTopic(name=topic, partitions=[wanted])])
-    return decide_alter_reassignments(image, request, settings, now_ms)
+    return decide_alter_reassignments(image, request, settings)
 
 
 def _raise_throttle(image: MetadataImage, auto_move: AutoMove, topic: str, bytes_in: float) -> Decision:

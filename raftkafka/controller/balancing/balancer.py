@@ -153,7 +153,7 @@ class Balancer:
             auto_move = current_auto_move(image)
             self._next_auto_move_ms = now_ms + AUTO_MOVE_CHECK_MS if auto_move is not None else NEVER_MS
             bytes_in = self._loads.load_of(auto_move.key).bytes_in if auto_move is not None else 0.0
-            ended = decide_end(image, self._settings, bytes_in=bytes_in, now_ms=now_ms)
+            ended = decide_end(image, self._settings, bytes_in=bytes_in)
             if ended.records:
                 return ended
         if not self._settings.auto_leader_rebalance_enable:
@@ -266,7 +266,7 @@ class Balancer:
         if plan.replica_move is not None:
             bytes_in = self._loads.load_of(plan.replica_move.key).bytes_in
             why = plan.moves[0].why
-            decision = decide_begin(view.image, plan.replica_move, self._settings, bytes_in=bytes_in, why=why, now_ms=now_ms)
+            decision = decide_begin(view.image, plan.replica_move, self._settings, bytes_in=bytes_in, why=why)
             self._next_auto_move_ms = now_ms + AUTO_MOVE_CHECK_MS
         else:
             decision = decide_leader_moves(view.image, plan.moves, self._settings)

@@ -36,10 +36,7 @@ def decide_balance(image: MetadataImage, request: BalanceClusterRequest, balance
         view, plan = balancer.plan(image, now_ms)
         return Decision(reply=_response(view, plan, balancer, now_ms))
     view, plan, decision = balancer.execute(image, now_ms)
-    applied_by_ms = now_ms + max(request.timeout_ms, 0) if decision.records else None
-    return Decision(
-        reply=_response(view, plan, balancer, now_ms), records=decision.records, observed=decision.observed, applied_by_ms=applied_by_ms
-    )
+    return Decision(reply=_response(view, plan, balancer, now_ms), records=decision.records, observed=decision.observed)
 
 
 def _response(view: LoadView, plan: BalanceRound, balancer: Balancer, now_ms: int) -> BalanceClusterResponse:

@@ -48,7 +48,7 @@ MAX_NAME_LENGTH = 249
 
 
 def decide_create_topics(
-    image: MetadataImage, request: CreateTopicsRequest, settings: BrokerSettings, rng: random.Random, charge: Charge, now_ms: int
+    image: MetadataImage, request: CreateTopicsRequest, settings: BrokerSettings, rng: random.Random, charge: Charge
 ) -> Decision:
     """Creates the topics. The response waits until all live brokers know them, or until the request times out."""
     creation = _Creation(image, settings, rng, charge)
@@ -61,9 +61,7 @@ def decide_create_topics(
     if request.validate_only:
         for result in results:
             result.topic_id = bytes(16)
-        return Decision(reply=response)
-    applied_by_ms = now_ms + max(request.timeout_ms, 0) if creation.records else None
-    return Decision(reply=response, records=creation.records, observed=creation.observed, applied_by_ms=applied_by_ms)
+    return Decision(reply=response, records=creation.records, observed=creation.observed)
 
 
 class _Creation:
@@ -273,9 +271,7 @@ def _partition_records(
     return records
 
 
-def decide_create_partitions(
-    image: MetadataImage, request: CreatePartitionsRequest, rng: random.Random, charge: Charge, now_ms: int
-) -> Decision:
+def decide_create_partitions(image: MetadataImage, request: CreatePartitionsRequest, rng: random.Random, charge: Charge) -> Decision:
     """Adds partitions to topics. A topic that appears twice in the request gets one error and no new partitions."""
     results = []
     records: list[Record] = []
@@ -294,10 +290,7 @@ def decide_create_partitions(
             continue
         records.extend(added)
         observations.append(observed("partitions-created", topic=topic.name, count=topic.count))
-    response = CreatePartitionsResponse(results=results)
-    if request.validate_only or not records:
-        return Decision(reply=response)
-    return Decision(reply=response, records=records, observed=observations, applied_by_ms=now_ms + max(request.timeout_ms, 0))
+    return Decision(reply=CreatePartitionsResponse(results=results), records=records, observed=observations)
 
 
 def _added_partitions(image: MetadataImage, topic: CreatePartitionsTopic, rng: random.Random) -> list[PartitionRecord]:

@@ -17,9 +17,7 @@ from raftkafka.metadata.records import RemoveTopicRecord
 from raftkafka.protocol.messages.delete_topics import DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse
 
 
-def decide_delete_topics(
-    image: MetadataImage, request: DeleteTopicsRequest, settings: BrokerSettings, charge: Charge, now_ms: int
-) -> Decision:
+def decide_delete_topics(image: MetadataImage, request: DeleteTopicsRequest, settings: BrokerSettings, charge: Charge) -> Decision:
     """Deletes topics with their partitions and configs. The response waits until all live brokers have applied the deletion.
 
     A topic that appears twice, even once by name and once by id, gets one error and is not deleted.
@@ -57,7 +55,6 @@ def decide_delete_topics(
         reply=DeleteTopicsResponse(responses=results),
         records=[RemoveTopicRecord(topic_id=topic_id) for topic_id, _ in deleted],
         observed=[observed("topic-deleted", topic=name) for _, name in deleted],
-        applied_by_ms=now_ms + max(request.timeout_ms, 0) if deleted else None,
     )
 
 

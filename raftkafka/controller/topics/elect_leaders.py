@@ -36,9 +36,7 @@ ELECTIONS = {0: Election.PREFERRED, 1: Election.UNCLEAN}
 """The election types by their number in the protocol."""
 
 
-def decide_elect_leaders(
-    image: MetadataImage, request: ElectLeadersRequest, logs: LogReports, settings: BrokerSettings, now_ms: int
-) -> Decision:
+def decide_elect_leaders(image: MetadataImage, request: ElectLeadersRequest, logs: LogReports, settings: BrokerSettings) -> Decision:
     """Runs the elections. The response waits until all live brokers know the new leaders, or until the request times out."""
     if request.election_type not in ELECTIONS:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"Unknown election type {request.election_type}")
@@ -59,7 +57,6 @@ def decide_elect_leaders(
         reply=ElectLeadersResponse(error_code=0, replica_election_results=results),
         records=records,
         observed=[*observe_changes(image, changes)],
-        applied_by_ms=now_ms + max(request.timeout_ms, 0) if records else None,
     )
 
 

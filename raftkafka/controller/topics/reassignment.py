@@ -52,9 +52,7 @@ from raftkafka.protocol.messages.list_partition_reassignments import (
 )
 
 
-def decide_alter_reassignments(
-    image: MetadataImage, request: AlterPartitionReassignmentsRequest, settings: BrokerSettings, now_ms: int
-) -> Decision:
+def decide_alter_reassignments(image: MetadataImage, request: AlterPartitionReassignmentsRequest, settings: BrokerSettings) -> Decision:
     """Decides each partition independently. The response waits until all live brokers know the changes, or until the timeout."""
     alteration = _Alteration(image, settings, may_change_count=request.allow_replication_factor_change)
     responses = []
@@ -69,7 +67,6 @@ def decide_alter_reassignments(
         reply=reply,
         records=changes,
         observed=[*alteration.observed, *observe_changes(image, changes)],
-        applied_by_ms=now_ms + max(request.timeout_ms, 0) if changes else None,
     )
 
 

@@ -22,12 +22,6 @@ MAX_LEADER_EVENTS = 50
 """The maximum number of leader changes that are logged individually for one decision."""
 
 
-def is_active(image: MetadataImage, node_id: NodeId) -> bool:
-    """Returns whether the broker is registered, unfenced and not shutting down. Only such a broker can lead or be in an ISR."""
-    broker = image.brokers.get(node_id)
-    return broker is not None and broker.is_active
-
-
 def active_brokers(image: MetadataImage) -> frozenset[NodeId]:
     """Returns all brokers that can lead or be in an ISR."""
     return frozenset(node_id for node_id, broker in image.brokers.items() if broker.is_active)

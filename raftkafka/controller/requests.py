@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, assert_never
 
 from raftkafka.base.errors import ApiError
+from raftkafka.controller.admin.config_control import resource_response
 from raftkafka.controller.admin.feature_control import update_features_error
 from raftkafka.metadata.control_messages import (
     AllocateProducerIds,
@@ -19,7 +20,7 @@ from raftkafka.metadata.control_messages import (
     RegisterBrokerReply,
 )
 from raftkafka.protocol.messages.alter_client_quotas import AlterClientQuotasRequest, AlterClientQuotasResponse, AlteredEntryData
-from raftkafka.protocol.messages.alter_configs import AlterConfigsRequest, AlterConfigsResourceResponse, AlterConfigsResponse
+from raftkafka.protocol.messages.alter_configs import AlterConfigsRequest, AlterConfigsResponse
 from raftkafka.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     AlterPartitionReassignmentsResponse,
@@ -108,12 +109,7 @@ def error_reply(request: ControllerRequest, error: ApiError) -> ControllerReply:
             added = [CreatePartitionsTopicResult(name=topic.name, error_code=code, error_message=message) for topic in request.topics]
             return CreatePartitionsResponse(results=added)
         case IncrementalAlterConfigsRequest() | AlterConfigsRequest():
-            altered = [
-                AlterConfigsResourceResponse(
-                    error_code=code, error_message=message, resource_type=resource.resource_type, resource_name=resource.resource_name
-                )
-                for resource in request.resources
-            ]
+            altered = [resource_response(resource, error) for resource in request.resources]
             if isinstance(request, AlterConfigsRequest):
                 return AlterConfigsResponse(responses=altered)
             return IncrementalAlterConfigsResponse(responses=altered)

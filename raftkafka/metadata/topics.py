@@ -196,29 +196,26 @@ class TopicsImage:
 class TopicsReplay:
     """Replays topic and partition records. Each affected topic is copied once, however many records change it."""
 
-    __slots__ = ("_base", "_partitions", "_topics", "changed_partitions", "created", "removed")
+    __slots__ = ("_base", "_created", "_partitions", "changed_partitions", "removed")
 
     def __init__(self, base: TopicsImage) -> None:
         self._base = base
-        self._topics: dict[TopicId, str] = {}  # the names of created topics
+        self._created: dict[TopicId, str] = {}  # the names of created topics
         self._partitions: dict[TopicId, dict[int, PartitionRegistration]] = {}
         self.changed_partitions: dict[PartitionKey, None] = {}
-        self.created: dict[TopicId, None] = {}
         self.removed: dict[TopicId, None] = {}
 
     def add_topic(self, record: TopicRecord) -> None:
-        self._topics[record.topic_id] = record.name
+        self._created[record.topic_id] = record.name
         self._partitions[record.topic_id] = {}
-        self.created[record.topic_id] = None
 
     def remove_topic(self, record: RemoveTopicRecord) -> str:
         """Removes a topic and returns its name, so that the caller can remove its configs."""
         topic_id = record.topic_id
         for index in self._partitions.pop(topic_id, {}):
             self.changed_partitions.pop(PartitionKey(topic_id, index), None)
-        if topic_id in self.created:
-            del self.created[topic_id]
-            return self._topics.pop(topic_id)
+        if topic_id in self._created:
+            return self._created.pop(topic_id)
         self.removed[topic_id] = None
         return self._base.by_id[topic_id].name
 
@@ -237,7 +234,7 @@ class TopicsReplay:
         """Sets or removes the mark of a damaged replica. The snapshot of an earlier release may still have the marks of a deleted topic."""
         key, node_id, mark = read_mark(record)
         is_known = key.topic_id in self._base.by_id and key.topic_id not in self.removed
-        if is_known or key.topic_id in self.created:
+        if is_known or key.topic_id in self._created:
             partitions = self._touch(key.topic_id)
             partitions[key.partition] = partitions[key.partition].with_mark(node_id, mark)
             self.changed_partitions[key] = None
@@ -256,7 +253,7 @@ class TopicsReplay:
         for topic_id in self.removed:
             del by_name[by_id.pop(topic_id).name]
         for topic_id, partitions in self._partitions.items():
-            name = self._topics[topic_id] if topic_id in self._topics else by_id[topic_id].name
+            name = self._created[topic_id] if topic_id in self._created else by_id[topic_id].name
             topic = TopicImage(topic_id=topic_id, name=name, partitions=partitions)
             by_id[topic_id] = topic
             by_name[name] = topic

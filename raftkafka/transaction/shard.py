@@ -40,7 +40,6 @@ US_PER_ID = 2
 class _Waiting:
     """A request that waits for the previous transition or transaction of its id."""
 
-    transactional_id: str
     resume: Callable[[Instant], None]
     reject: Callable[[ApiError], None]
 
@@ -151,7 +150,7 @@ class TransactionShard:
         self, transactional_id: str, resume: Callable[[Instant], None], reject: Callable[[ApiError], None], *, deadline_ms: int
     ) -> None:
         """Parks a request. Calls the first callback when the state of the id has changed, or the second at the deadline."""
-        waiting = _Waiting(transactional_id, resume, reject)
+        waiting = _Waiting(resume, reject)
         self._waiting.setdefault(transactional_id, {})[waiting] = None
 
         def give_up(instant: Instant) -> None:

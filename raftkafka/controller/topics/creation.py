@@ -19,7 +19,7 @@ from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.repeated import repeated
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.decision import Charge, Decision
-from raftkafka.controller.leader_changes import active_brokers, is_active
+from raftkafka.controller.leader_changes import active_brokers
 from raftkafka.controller.topics.placement import UsableBroker, place
 from raftkafka.metadata.config_checks import check_compaction_lags, check_topic_configs
 from raftkafka.metadata.config_defs import TOPIC_DEFS, canonical_text
@@ -235,7 +235,7 @@ def _checked_assignments(
                 f"The manual partition assignment includes a partition with {len(replicas)} replica(s), but this is not consistent with "
                 f"previous partitions, which have {replication_factor} replica(s)."
             )
-        if not any(is_active(image, replica) for replica in replicas):
+        if not any(image.brokers[replica].is_active for replica in replicas):
             raise _assignment_error(
                 f"All brokers specified in the manual partition assignment for partition {partition} are fenced or in controlled shutdown."
             )

@@ -22,6 +22,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 from typing import Any
 
+import attrs
+
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NO_TOPIC_ID, PartitionKey, TopicId
@@ -45,40 +47,30 @@ READ_BYTES = 256 << 10
 """The bytes to read for a fetch, unless MinBytes is larger. Members want a few hundred records, and rarely set a useful byte limit."""
 
 
+@attrs.define(eq=False, repr=False, kw_only=True)
 class ShareLeader:
     """Serves the share-partitions that this broker leads."""
 
-    def __init__(
-        self,
-        *,
-        log: SharedLog,
-        send_state_requests: SendStateRequests,
-        settings: Callable[[str], GroupConfig],
-        session_limit: Callable[[], int],
-        has_topic: Callable[[TopicId], bool] = lambda topic_id: True,
-        session_lost: Callable[[int], bool] = lambda now_ms: False,
-        session_expired: Callable[[int], bool] = lambda now_ms: False,
-        disabled_rules: Rules = NO_RULES,
-        failures: Failures | None = None,
-    ) -> None:
-        """`settings` returns the current configs of a group."""
-        self._log = log
-        self._send_state_requests = send_state_requests
-        self._settings = settings
-        self._has_topic = has_topic
-        self._session_lost = session_lost
-        self._session_expired = session_expired
-        self._was_expired = False
-        self._has_paused_fetches = False
-        self._disabled_rules = disabled_rules
-        self._failures = failures or Failures()
-        self.counts = ShareCounts()
-        self._timers = Timers()
-        self.sessions = ShareSessions(session_limit)
-        """The share sessions. Other classes only read them."""
-        self._groups: dict[str, dict[PartitionKey, LedPartition]] = {}
-        self._parked = ParkedFetches()
-        self._ready: dict[ShareFetch, None] = {}
+    _log: SharedLog
+    _send_state_requests: SendStateRequests
+    _settings: Callable[[str], GroupConfig]
+    """Returns the current configs of a group."""
+    _session_limit: Callable[[], int]
+    _has_topic: Callable[[TopicId], bool] = lambda topic_id: True
+    _session_lost: Callable[[int], bool] = lambda now_ms: False
+    _session_expired: Callable[[int], bool] = lambda now_ms: False
+    _disabled_rules: Rules = NO_RULES
+    _failures: Failures = attrs.field(factory=Failures)
+
+    counts: ShareCounts = attrs.field(factory=ShareCounts)
+    sessions: ShareSessions = attrs.Factory(lambda self: ShareSessions(self._session_limit), takes_self=True)
+    """The share sessions. Other classes only read them."""
+    _was_expired: bool = False
+    _has_paused_fetches: bool = False
+    _timers: Timers = attrs.field(factory=Timers)
+    _groups: dict[str, dict[PartitionKey, LedPartition]] = attrs.field(factory=dict)
+    _parked: ParkedFetches = attrs.field(factory=ParkedFetches)
+    _ready: dict[ShareFetch, None] = attrs.field(factory=dict)
 
     # --- called by the node
 

@@ -17,6 +17,8 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import partial
 
+import attrs
+
 from raftkafka.base.durations import duration_ms
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
@@ -50,54 +52,38 @@ GONE = (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, Erro
 AcknowledgementCallback = Callable[[ApiError | None, Instant], None]
 
 
+@attrs.define(eq=False, repr=False)
 class LedPartition:
     """One share-partition on its leader. It calls `changed` when records may have become available, and `lost` when it gives up."""
 
-    def __init__(
-        self,
-        key: ShareKey,
-        leader_epoch: int,
-        *,
-        send_state_requests: SendStateRequests,
-        log: SharedLog,
-        timers: Timers,
-        settings: Callable[[str], GroupConfig],
-        changed: Callable[[LedPartition, Instant], None],
-        lost: Callable[[LedPartition, ApiError, Instant], None],
-        session_lost: Callable[[int], bool],
-        disabled_rules: Rules = NO_RULES,
-        counts: ShareCounts,
-        failures: Failures,
-    ) -> None:
-        self.key = key
-        self.leader_epoch = leader_epoch
-        """The latest leader epoch in which this broker has served the share-partition."""
-        self._load_epoch = leader_epoch
-        """The leader epoch of all requests to the share coordinator, which accepts a write only in the epoch of the last read."""
-        self.is_ready = False
-        """Whether the state is loaded, so that records can be delivered."""
-        self.is_closed = False
-        self.expired_records = 0
-        """The number of records whose lock expired before the member acknowledged them."""
-        self._counts = counts
-        self._failures = failures
-        self._load_started_ms: int | None = None
-        self._records: SharePartition | None = None
-        self._send_state_requests = send_state_requests
-        self._log = log
-        self._timers = timers
-        self._settings = settings
-        self._changed = changed
-        self._give_up = lost
-        self._session_lost = session_lost
-        self._unsafe_acknowledge_early = Rule.WRITE_ACKNOWLEDGEMENTS in disabled_rules
-        self._unsafe_deliver_before_start_is_written = Rule.WRITE_SHARE_START in disabled_rules
-        self._new_records = partial(SharePartition, unsafe_ignore_delivery_count=Rule.COUNT_RELEASES in disabled_rules)
-        self._state_epoch = 0
-        self._written_version = -1
-        self._is_writing = False
-        self._failing_since_ms: int | None = None
-        self._pending_acknowledgements: deque[tuple[int, AcknowledgementCallback]] = deque()
+    key: ShareKey
+    leader_epoch: int
+    """The latest leader epoch in which this broker has served the share-partition."""
+    _send_state_requests: SendStateRequests
+    _log: SharedLog
+    _timers: Timers
+    _settings: Callable[[str], GroupConfig]
+    _changed: Callable[[LedPartition, Instant], None]
+    _lost: Callable[[LedPartition, ApiError, Instant], None]
+    _session_lost: Callable[[int], bool]
+    _counts: ShareCounts
+    _failures: Failures
+    _disabled_rules: Rules = NO_RULES
+
+    _load_epoch: int = attrs.Factory(lambda self: self.leader_epoch, takes_self=True)
+    """The leader epoch of all requests to the share coordinator, which accepts a write only in the epoch of the last read."""
+    is_ready: bool = False
+    """Whether the state is loaded, so that records can be delivered."""
+    is_closed: bool = False
+    expired_records: int = 0
+    """The number of records whose lock expired before the member acknowledged them."""
+    _load_started_ms: int | None = None
+    _records: SharePartition | None = None
+    _state_epoch: int = 0
+    _written_version: int = -1
+    _is_writing: bool = False
+    _failing_since_ms: int | None = None
+    _pending_acknowledgements: deque[tuple[int, AcknowledgementCallback]] = attrs.field(factory=deque)
 
     @property
     def settings(self) -> GroupConfig:
@@ -124,7 +110,7 @@ class LedPartition:
             raise
         except Exception as error:
             rejection = self._failures.contain(error, part="share-partition", partition=str(self.key))
-            self._give_up(self, rejection, instant)
+            self._lost(self, rejection, instant)
             raise rejection from error
 
     def _run_in_background(self, action: Callable[[Instant], None], instant: Instant) -> None:
@@ -148,17 +134,19 @@ class LedPartition:
             # The state is compared with the log, which may be stale until the broker's session is valid again.
             self._retry(self.load, instant)
             return
+        new_records = partial(SharePartition, unsafe_ignore_delivery_count=Rule.COUNT_RELEASES in self._disabled_rules)
+        unsafe_deliver_before_start_is_written = Rule.WRITE_SHARE_START in self._disabled_rules
         try:
             readable = self._log.readable(self.key.partition, reads_committed=False)
             self._state_epoch = result.state_epoch
             if result.start_offset == NO_START_OFFSET:
                 start_offset = self._find_start(readable.start_offset, instant)
-                self._records = self._new_records(start_offset)
-                if not self._unsafe_deliver_before_start_is_written:
+                self._records = new_records(start_offset)
+                if not unsafe_deliver_before_start_is_written:
                     self.write(instant)
                     return
             else:
-                self._records = self._new_records(result.start_offset, result.state_batches)
+                self._records = new_records(result.start_offset, result.state_batches)
             self._written_version = self._records.version
             self._records.log_ends_at(readable.log_end_offset)
         except ApiError as error:
@@ -198,7 +186,8 @@ class LedPartition:
             raise ApiError(ErrorCode.INVALID_RECORD_STATE, "The current partition leader has not delivered these records. Fetch again.")
         with self.contained(instant):
             version = self.records.acknowledge(member_id, acknowledgements, self.settings, instant.now_ms)
-        if version is None or version <= self._written_version or self._unsafe_acknowledge_early:
+        unsafe_acknowledge_early = Rule.WRITE_ACKNOWLEDGEMENTS in self._disabled_rules
+        if version is None or version <= self._written_version or unsafe_acknowledge_early:
             on_acknowledged(None, instant)
         else:
             self._pending_acknowledgements.append((version, on_acknowledged))
@@ -286,13 +275,13 @@ class LedPartition:
     def _on_error(self, result: ShareStateResult, action: Callable[[Instant], None], instant: Instant) -> None:
         """Handles an error from the share coordinator: retries the action later, or gives up the share-partition."""
         if result.error_code in FENCED:
-            self._give_up(
+            self._lost(
                 self, ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "The share coordinator has a newer leader epoch or state epoch."), instant
             )
         elif result.error_code in GONE:
-            self._give_up(self, ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "The share group has no state for this partition."), instant)
+            self._lost(self, ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "The share group has no state for this partition."), instant)
         elif result.error_code is ErrorCode.NOT_LEADER_OR_FOLLOWER:
-            self._give_up(self, ApiError(result.error_code, result.error_message or ""), instant)
+            self._lost(self, ApiError(result.error_code, result.error_message or ""), instant)
         else:
             self._retry(action, instant)
 

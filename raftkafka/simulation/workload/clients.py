@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import Protocol
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from typing import Protocol, TypeVar
 
 import attrs
 
@@ -68,6 +69,13 @@ INFINITE_RETENTION = CreatableTopicConfig(name="retention.ms", value="-1")
 
 PRODUCE_VERSIONS = (8, 9, 11, 13)
 FETCH_VERSIONS = (11, 12, 12, 16, 17)
+
+
+class _Runnable(Protocol):
+    async def run(self) -> None: ...
+
+
+_AnyRunnable = TypeVar("_AnyRunnable", bound=_Runnable)
 
 
 class _Stoppable(Protocol):
@@ -153,91 +161,42 @@ class Clients:
 
     def start(self) -> None:
         """Starts all clients."""
-        heap = self._world.heap
-        self.producers = [self._make_producer(number) for number in range(self.settings.producers)]
-        self.consumers = [self._make_consumer() for _ in range(self.settings.consumers)]
-        self.members = [self._make_member(number) for number in range(self.settings.group_members)]
-        for producer in self.producers:
-            producer.start()
-        for consumer in self.consumers:
-            heap.spawn(consumer.run())
-        for member in self.members:
-            heap.spawn(member.run())
-        if self.settings.admin_interval_ms:
-            self.admin = Admin(
-                client=self._world.add_client(),
-                recording=self.recording,
-                interval_ms=self.settings.admin_interval_ms,
-                replication_factor=self._replication_factor(),
-            )
-            heap.spawn(self.admin.run())
-        for timeout_ms in self._timeouts_ms if self.settings.delete_interval_ms else ():
-            deleter = Deleter(
-                client=self._world.add_client(),
-                recording=self.recording,
-                topic_partitions=self.topic_partitions,
-                interval_ms=self.settings.delete_interval_ms,
-                timeout_ms=timeout_ms,
-            )
-            self.deleters.append(deleter)
-            heap.spawn(deleter.run())
-        if self.settings.reassign_interval_ms:
-            self.reassigner = self._make_reassigner()
-            self._world.trace.listeners.append(self.reassigner.on_event)
-            heap.spawn(self.reassigner.run())
-        if self.settings.move_log_interval_ms:
-            client = self._world.add_client()
-            self.mover = DirectoryMover(client=client, recording=self.recording, interval_ms=self.settings.move_log_interval_ms)
-            heap.spawn(self.mover.run())
-        self.hoarders = [
-            SlowConsumer(client=self._world.add_client(), topic_partitions=self.topic_partitions) for _ in range(self.settings.hoarders)
-        ]
-        for slow_consumer in self.hoarders:
-            heap.spawn(slow_consumer.run())
-        self.lag_watchers = [
-            LagWatcher(client=self._world.add_client(), recording=self.recording, group=GROUP, topic_partitions=self.topic_partitions)
-            for _ in range(self.settings.lag_watchers)
-        ]
-        for watcher in self.lag_watchers:
-            heap.spawn(watcher.run())
-        if self.settings.dead_client_interval_ms:
-            interval_ms, timeout_ms = self.settings.dead_client_interval_ms, self.settings.session_timeout_ms
-            self.dead_clients = DeadClients(self._world, interval_ms=interval_ms, timeout_ms=timeout_ms)
-            heap.spawn(self.dead_clients.run())
-        if self.settings.question_interval_ms:
-            client, interval_ms = self._world.add_client(), self.settings.question_interval_ms
-            self.list_offsets_client = ListOffsetsClient(
-                client=client, recording=self.recording, topic_partitions=self.topic_partitions, interval_ms=interval_ms
-            )
-            heap.spawn(self.list_offsets_client.run())
-        if self.settings.limit_interval_ms:
-            client = self._world.add_client()
-            self.quota_admin = QuotaAdmin(client=client, recording=self.recording, interval_ms=self.settings.limit_interval_ms)
-            heap.spawn(self.quota_admin.run())
-        if self.settings.config_interval_ms:
-            self.config_admin = self._make_config_admin()
-            heap.spawn(self.config_admin.run())
-        if self.settings.upgrade_interval_ms:
-            client = self._world.add_client()
-            self.upgrader = Upgrader(client=client, recording=self.recording, interval_ms=self.settings.upgrade_interval_ms)
-            heap.spawn(self.upgrader.run())
-        if self.settings.guest_interval_ms:
-            guest, admin = self._world.add_client(GUEST), self._world.add_client()
-            interval_ms = self.settings.guest_interval_ms
-            self.acl_client = AclClient(
-                guest=guest, admin=admin, recording=self.recording, topic_partitions=self.topic_partitions, interval_ms=interval_ms
-            )
-            heap.spawn(self.acl_client.run())
-        if self.settings.scale_interval_ms:
-            self.scaler = Scaler(
-                world=self._world,
-                client=self._world.add_client(),
-                recording=self.recording,
-                interval_ms=self.settings.scale_interval_ms,
-                min_members=self._world.settings.node_count,
-                death_share=self.settings.death_share,
-            )
-            heap.spawn(self.scaler.run())
+        world, settings = self._world, self.settings
+        self._start_producers()
+        self.consumers = [self._spawn(self._make_consumer()) for _ in range(settings.consumers)]
+        self.members = [self._spawn(self._make_member(number)) for number in range(settings.group_members)]
+        if interval_ms := settings.admin_interval_ms:
+            self.admin = self._spawn_periodic(partial(Admin, replication_factor=self._replication_factor()), interval_ms)
+        if interval_ms := settings.delete_interval_ms:
+            for timeout_ms in self._timeouts_ms:
+                make_deleter = partial(Deleter, topic_partitions=self.topic_partitions, timeout_ms=timeout_ms)
+                self.deleters.append(self._spawn_periodic(make_deleter, interval_ms))
+        if settings.reassign_interval_ms:
+            self.reassigner = self._spawn(self._make_reassigner())
+            world.trace.listeners.append(self.reassigner.on_event)
+        if interval_ms := settings.move_log_interval_ms:
+            self.mover = self._spawn_periodic(DirectoryMover, interval_ms)
+        for _ in range(settings.hoarders):
+            self.hoarders.append(self._spawn(SlowConsumer(client=world.add_client(), topic_partitions=self.topic_partitions)))
+        for _ in range(settings.lag_watchers):
+            watcher = LagWatcher(client=world.add_client(), recording=self.recording, group=GROUP, topic_partitions=self.topic_partitions)
+            self.lag_watchers.append(self._spawn(watcher))
+        if interval_ms := settings.dead_client_interval_ms:
+            self.dead_clients = self._spawn(DeadClients(world, interval_ms=interval_ms, timeout_ms=settings.session_timeout_ms))
+        if interval_ms := settings.question_interval_ms:
+            self.list_offsets_client = self._spawn_periodic(partial(ListOffsetsClient, topic_partitions=self.topic_partitions), interval_ms)
+        if interval_ms := settings.limit_interval_ms:
+            self.quota_admin = self._spawn_periodic(QuotaAdmin, interval_ms)
+        if settings.config_interval_ms:
+            self.config_admin = self._spawn(self._make_config_admin())
+        if interval_ms := settings.upgrade_interval_ms:
+            self.upgrader = self._spawn_periodic(Upgrader, interval_ms)
+        if interval_ms := settings.guest_interval_ms:
+            make_acl_client = partial(AclClient, guest=world.add_client(GUEST), topic_partitions=self.topic_partitions)
+            self.acl_client = self._spawn_periodic(make_acl_client, interval_ms)
+        if interval_ms := settings.scale_interval_ms:
+            make_scaler = partial(Scaler, world=world, min_members=world.settings.node_count, death_share=settings.death_share)
+            self.scaler = self._spawn_periodic(make_scaler, interval_ms)
         for group in self._writer_groups:
             group.start()
         if self.shares is not None:
@@ -247,10 +206,7 @@ class Clients:
         """Starts new producers with a different `acks`. The old producers finish their pending batches and stop."""
         _stop(*self.producers)
         self.style = Style(acks=acks, idempotent=acks == ACKS_ALL)
-        others = [self._make_producer(number) for number in range(self.settings.producers)]
-        self.producers += others
-        for producer in others:
-            producer.start()
+        self._start_producers()
 
     async def configure_topics(self, key: str, value: str) -> None:
         """Sets a config on every topic of the workload, and retries until that succeeds."""
@@ -365,6 +321,20 @@ class Clients:
 
     # Creating clients
 
+    def _spawn(self, client: _AnyRunnable) -> _AnyRunnable:
+        self._world.heap.spawn(client.run())
+        return client
+
+    def _spawn_periodic(self, make_client: Callable[..., _AnyRunnable], interval_ms: int) -> _AnyRunnable:
+        """Starts a client that runs one operation at a time, on a machine of its own."""
+        return self._spawn(make_client(client=self._world.add_client(), recording=self.recording, interval_ms=interval_ms))
+
+    def _start_producers(self) -> None:
+        for number in range(self.settings.producers):
+            producer = self._make_producer(number)
+            self.producers.append(producer)
+            producer.start()
+
     def _client(self) -> SimClient:
         client = self._world.add_client()
         client.versions[ApiKey.PRODUCE] = client.rng.choice(PRODUCE_VERSIONS)
@@ -410,23 +380,14 @@ class Clients:
 
     def _make_member(self, number: int) -> GroupMember | ConsumerMember:
         is_static = self._rng.random() < self.settings.static_share
-        share = self.settings.consumer_protocol_share
-        if share and self._world.rng(f"member-{number}").random() < share:
-            return ConsumerMember(
-                client=self._client(),
-                recording=self.recording,
-                settings=self.settings,
-                group=GROUP,
-                topics=self.topics,
-                instance_id=f"instance-{number}" if is_static else None,
-            )
-        return GroupMember(
+        uses_consumer_protocol = self._world.rng(f"member-{number}").random() < self.settings.consumer_protocol_share
+        make_member = ConsumerMember if uses_consumer_protocol else partial(GroupMember, protocol=self._protocol)
+        return make_member(
             client=self._client(),
             recording=self.recording,
             settings=self.settings,
             group=GROUP,
             topics=self.topics,
-            protocol=self._protocol,
             instance_id=f"instance-{number}" if is_static else None,
         )
 

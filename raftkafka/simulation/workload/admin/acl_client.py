@@ -24,19 +24,19 @@ MAX_WAIT_MS = 200
 
 
 class AclClient(PeriodicClient):
-    """Creates the ACL, fetches, deletes the ACL and fetches again, until `running` is false. `admin` changes the ACL, and also fetches
+    """Creates the ACL, fetches, deletes the ACL and fetches again, until `running` is false. `client` changes the ACL, and also fetches
     the metadata.
     """
 
     def __init__(
-        self, *, guest: SimClient, admin: SimClient, recording: Recording, topic_partitions: Sequence[TopicAndPartition], interval_ms: int
+        self, *, guest: SimClient, client: SimClient, recording: Recording, topic_partitions: Sequence[TopicAndPartition], interval_ms: int
     ) -> None:
-        super().__init__(client=admin, recording=recording, interval_ms=interval_ms)
+        super().__init__(client=client, recording=recording, interval_ms=interval_ms)
         self._guest = guest
         self._topic_partitions = topic_partitions
         self._possibly_allowed: set[str] = set()
         """Topics for which a CreateAcls request got no response. Such a request may take effect at any later time."""
-        self._metadata = MetadataCache(admin, dict.fromkeys(topic for topic, _ in topic_partitions))
+        self._metadata = MetadataCache(client, dict.fromkeys(topic for topic, _ in topic_partitions))
 
     async def _run_operation(self) -> None:
         topic_partition = self._client.rng.choice(self._topic_partitions)

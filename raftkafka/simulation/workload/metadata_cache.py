@@ -6,7 +6,7 @@ Sources: KIP-320 (leader epochs), KIP-516 (topic ids), KIP-951 (leader hints).
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from typing import Any
 
 import attrs
@@ -14,11 +14,14 @@ import attrs
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import ZERO_ID, TopicPartition
 from raftkafka.protocol.api_keys import ApiKey
-from raftkafka.protocol.fetch_codec import FetchPartition
+from raftkafka.protocol.fetch_codec import FetchPartition, FetchPartitionResult, FetchRequestData
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic
 from raftkafka.simulation.client import REQUEST_TIMEOUT_MS, Address, RequestLost, SimClient
 from raftkafka.simulation.events import Promise
 from raftkafka.simulation.workload.requests import list_offsets_request
+
+SMALL_FETCH_BYTES = 4_096
+"""Fetches are small, so that producers and the log cleaner run between them."""
 
 TopicAndPartition = tuple[str, int]
 """A topic name and a partition number."""
@@ -136,6 +139,26 @@ class MetadataCache:
             self.invalidate(topic_partition)
             return None
         return int(response.topics[0].partitions[0].offset)
+
+    async def fetch(
+        self, topic_partition: TopicAndPartition, offset: int, *, max_wait_ms: int, isolation_level: int = 0, expected: Container[int] = ()
+    ) -> FetchPartitionResult | None:
+        """Fetches a few kilobytes from the leader. If that fails with no `expected` error code, backs off and returns None."""
+        leader = await self.find_leader(topic_partition)
+        if leader is None:
+            return None
+        part = self.fetch_partition(topic_partition, offset, SMALL_FETCH_BYTES, leader_epoch=leader.epoch)
+        request = FetchRequestData(
+            partitions=[part], max_wait_ms=max_wait_ms, min_bytes=1, max_bytes=SMALL_FETCH_BYTES, isolation_level=isolation_level
+        )
+        response = await self.call_leader(topic_partition, leader, ApiKey.FETCH, request)
+        if response is not None and not response.error_code and response.partitions:
+            result: FetchPartitionResult = response.partitions[0]
+            if not result.error_code or result.error_code in expected:
+                return result
+        self.invalidate(topic_partition)
+        await self._client.retry_pause()
+        return None
 
     async def refresh(self) -> None:
         """Refreshes the metadata from any broker. Leaders with a stale epoch are ignored."""

@@ -14,8 +14,7 @@ import attrs
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.texts import joined, phrase
-from raftkafka.protocol.api_keys import ApiKey
-from raftkafka.protocol.fetch_codec import FetchPartitionResult, FetchRequestData
+from raftkafka.protocol.fetch_codec import FetchPartitionResult
 from raftkafka.simulation.client import SimClient
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.workload.compaction.table import TABLE_TOPIC, Table
@@ -25,8 +24,6 @@ from raftkafka.simulation.workload.recording import Recording
 from raftkafka.storage.record_batch import batches, decode_records, validate
 
 MAX_WAIT_MS = 300
-MAX_BYTES = 4_096
-"""Fetches are small, so that producers and the log cleaner run between them."""
 
 
 @attrs.define(eq=False, kw_only=True)
@@ -64,7 +61,9 @@ class TableReader:
         position = await self._offset(topic_partition, EARLIEST)
         found: dict[str, int] = {}
         while position < end_offset:
-            result = await self._fetch(topic_partition, position)
+            result = await self._metadata.fetch(
+                topic_partition, position, max_wait_ms=MAX_WAIT_MS, expected=[ErrorCode.OFFSET_OUT_OF_RANGE]
+            )
             if result is None:
                 continue
             if result.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
@@ -102,26 +101,6 @@ class TableReader:
             if offset is not None:
                 return offset
             await self._client.retry_pause()
-
-    async def _fetch(self, topic_partition: TopicAndPartition, position: int) -> FetchPartitionResult | None:
-        leader = await self._metadata.find_leader(topic_partition)
-        if leader is None:
-            return None
-        part = self._metadata.fetch_partition(topic_partition, position, MAX_BYTES, leader_epoch=leader.epoch)
-        request = FetchRequestData(partitions=[part], max_wait_ms=MAX_WAIT_MS, min_bytes=1, max_bytes=MAX_BYTES)
-        response = await self._metadata.call_leader(topic_partition, leader, ApiKey.FETCH, request)
-        if response is None or response.error_code != ErrorCode.NONE or not response.partitions:
-            await self._back_off(topic_partition)
-            return None
-        result: FetchPartitionResult = response.partitions[0]
-        if result.error_code not in (ErrorCode.NONE, ErrorCode.OFFSET_OUT_OF_RANGE):
-            await self._back_off(topic_partition)
-            return None
-        return result
-
-    async def _back_off(self, topic_partition: TopicAndPartition) -> None:
-        self._metadata.invalidate(topic_partition)
-        await self._client.retry_pause()
 
     def _problem(self, text: str) -> None:
         self._recording.problem(joined(": ", [self._client.name, text]))

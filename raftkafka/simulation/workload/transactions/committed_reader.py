@@ -8,8 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from raftkafka.protocol.api_keys import ApiKey
-from raftkafka.protocol.fetch_codec import FetchRequestData
 from raftkafka.simulation.client import SimClient
 from raftkafka.simulation.read_committed import committed_records
 from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition
@@ -17,7 +15,6 @@ from raftkafka.storage.record_batch import Record
 
 READ_COMMITTED = 1
 MAX_WAIT_MS = 200
-MAX_BYTES = 4_096
 
 Found = list[tuple[int, int]]
 """A list of (offset, value) pairs."""
@@ -27,7 +24,6 @@ class CommittedReader:
     """Reads committed records from the given topics on behalf of one client."""
 
     def __init__(self, client: SimClient, topics: Sequence[str]) -> None:
-        self._client = client
         self._metadata = MetadataCache(client, topics)
 
     async def read(self, topic_partition: TopicAndPartition, position: int) -> tuple[Found, int]:
@@ -38,19 +34,9 @@ class CommittedReader:
         return _numbers(records), next_position
 
     async def _fetch(self, topic_partition: TopicAndPartition, position: int) -> tuple[list[Record], int]:
-        leader = await self._metadata.find_leader(topic_partition)
-        if leader is None:
+        result = await self._metadata.fetch(topic_partition, position, max_wait_ms=MAX_WAIT_MS, isolation_level=READ_COMMITTED)
+        if result is None:
             return [], position
-        part = self._metadata.fetch_partition(topic_partition, position, MAX_BYTES, leader_epoch=leader.epoch)
-        request = FetchRequestData(
-            partitions=[part], max_wait_ms=MAX_WAIT_MS, min_bytes=1, max_bytes=MAX_BYTES, isolation_level=READ_COMMITTED
-        )
-        response = await self._metadata.call_leader(topic_partition, leader, ApiKey.FETCH, request)
-        if response is None or response.error_code or not response.partitions or response.partitions[0].error_code:
-            self._metadata.invalidate(topic_partition)
-            await self._client.retry_pause()
-            return [], position
-        result = response.partitions[0]
         return committed_records(result.records, result.aborted_transactions or (), position)
 
     async def read_all(self, topic_partition: TopicAndPartition, end_offset: int) -> Found:

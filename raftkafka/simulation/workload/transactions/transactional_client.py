@@ -13,6 +13,7 @@ Sources: KIP-98, KIP-360, KIP-447, KIP-890; the Java client's TransactionManager
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
@@ -129,9 +130,12 @@ class TransactionalClient:
         """Sends InitProducerId until it succeeds, which fences any earlier producer with this transactional id."""
         request = InitProducerIdRequest(transactional_id=self._id, transaction_timeout_ms=self._timeout_ms)
         while True:
-            response = await self._request_once(ApiKey.INIT_PRODUCER_ID, request)
-            if response is not None and response.error_code == ErrorCode.NONE:
-                break
+            with contextlib.suppress(RequestLost):
+                response = await self._coordinator.call(ApiKey.INIT_PRODUCER_ID, request)
+                if response.error_code == ErrorCode.NONE:
+                    break
+                if response.error_code in WRONG_COORDINATOR:
+                    self._coordinator.forget()
             await self.client.retry_pause()
         self._become(response.producer_id, response.producer_epoch)
 
@@ -157,7 +161,7 @@ class TransactionalClient:
                 v3_and_below_producer_epoch=self.producer_epoch,
                 v3_and_below_topics=topics,
             )
-            await self._request(ApiKey.ADD_PARTITIONS_TO_TXN, request, _code_of_partitions)
+            await self._request(self._coordinator, ApiKey.ADD_PARTITIONS_TO_TXN, request, _code_of_partitions)
             self._added[topic_partition] = None
         sequence = self._sequences.get(topic_partition, 0)
         payload = build_batch(
@@ -205,7 +209,7 @@ class TransactionalClient:
             adding = AddOffsetsToTxnRequest(
                 transactional_id=self._id, producer_id=self.producer_id, producer_epoch=self.producer_epoch, group_id=group.group
             )
-            await self._request(ApiKey.ADD_OFFSETS_TO_TXN, adding, lambda response: int(response.error_code))
+            await self._request(self._coordinator, ApiKey.ADD_OFFSETS_TO_TXN, adding, lambda response: int(response.error_code))
             self._added[group.group] = None
         topics: dict[str, TxnOffsetCommitRequestTopic] = {}
         for (topic, partition), offset in offsets.items():
@@ -218,7 +222,7 @@ class TransactionalClient:
             producer_epoch=self.producer_epoch,
             topics=list(topics.values()),
         )
-        await self._request(ApiKey.TXN_OFFSET_COMMIT, request, _code_of_offsets, group)
+        await self._request(group, ApiKey.TXN_OFFSET_COMMIT, request, _code_of_offsets)
 
     async def end(self, *, commits: bool) -> None:
         """Commits or aborts the transaction. Raises `TransactionFailed` if it definitely was not committed, and `EndUnknown` if the outcome
@@ -260,30 +264,20 @@ class TransactionalClient:
             await self.client.retry_pause()
         raise EndUnknown(phrase("events.no-response"))
 
-    async def _request(self, api_key: int, request: object, code_of: Any, link: CoordinatorLink | None = None) -> None:
+    async def _request(self, link: CoordinatorLink, api_key: int, request: object, code_of: Callable[[Any], int]) -> None:
         """Sends a request to a coordinator until it succeeds. Raises `TransactionFailed` after a non-retriable error or a timeout."""
         until_us = self.client.heap.now_us + self._patience_us
         while self.client.heap.now_us < until_us:
-            response = await self._request_once(api_key, request, link)
-            if response is not None:
-                code = code_of(response)
+            with contextlib.suppress(RequestLost):
+                code = code_of(await link.call(api_key, request))
                 if code == ErrorCode.NONE:
                     return
                 if code in WRONG_COORDINATOR:
-                    (link or self._coordinator).forget()
+                    link.forget()
                 elif code not in RETRIABLE_ERRORS:
                     raise TransactionFailed(error_name(code), is_fenced=code in FENCED)
             await self.client.retry_pause()
         raise TransactionFailed(phrase("events.coordinator-timed-out"), is_fenced=False)
-
-    async def _request_once(self, api_key: int, request: object, link: CoordinatorLink | None = None) -> Any:
-        try:
-            response = await (link or self._coordinator).call(api_key, request)
-        except RequestLost:
-            return None
-        if api_key == ApiKey.INIT_PRODUCER_ID and response.error_code in WRONG_COORDINATOR:
-            self._coordinator.forget()
-        return response
 
 
 def _code_of_partitions(response: Any) -> int:

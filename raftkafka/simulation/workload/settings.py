@@ -201,12 +201,9 @@ def draw_style(rng: random.Random, settings: WorkloadSettings) -> Style:
 
 
 @attrs.frozen(kw_only=True)
-class ProducerStyle:
+class ProducerStyle(Style):
     """The config of one producer."""
 
-    acks: int
-    idempotent: bool
-    resends: bool = False
     like_librdkafka: bool = False
     """Whether it bumps its epoch after a sequence gap and resends all unacknowledged batches; the Java client only retries."""
     max_in_flight: int

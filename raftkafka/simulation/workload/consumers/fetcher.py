@@ -199,10 +199,7 @@ class Fetcher:
             self._send_requests()
 
     def _session(self, node_id: int) -> FetchSession:
-        session = self._sessions.get(node_id)
-        if session is None:
-            session = self._sessions[node_id] = FetchSession(enabled=self._uses_sessions)
-        return session
+        return self._sessions.setdefault(node_id, FetchSession(enabled=self._uses_sessions))
 
     def _failed(self, positions: list[Position]) -> None:
         for position in positions:

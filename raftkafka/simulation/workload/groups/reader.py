@@ -23,31 +23,26 @@ from raftkafka.simulation.workload.recording import Recording, partitions_text
 from raftkafka.simulation.workload.settings import WorkloadSettings
 
 
+@attrs.define(eq=False, kw_only=True, slots=False)
 class GroupReader:
     """Polls and commits the partitions of one member. The member itself obtains the assignment from the coordinator."""
 
-    def __init__(
-        self,
-        *,
-        client: SimClient,
-        recording: Recording,
-        metadata: MetadataCache,
-        coordinator: CoordinatorLink,
-        membership: Membership,
-        assigned_message_id: str,
-    ) -> None:
-        """`assigned_message_id` names the trace line of an assignment, which has the generation or the member epoch."""
-        self.assigned: Sequence[TopicAndPartition] = ()
-        """The partitions that the member is currently consuming."""
-        self.has_uncommitted = False
-        self._client = client
-        self._recording = recording
-        self._coordinator = coordinator
-        self._membership = membership
-        self._assigned_message_id = assigned_message_id
-        self._fetcher = Fetcher(client=client, metadata=metadata, recording=recording, uses_sessions=client.rng.random() < 0.5)
-        self._offsets = GroupOffsets(client=client, coordinator=coordinator, recording=recording)
-        self._process = recording.next_process()
+    _client: SimClient
+    _recording: Recording
+    _metadata: MetadataCache
+    _coordinator: CoordinatorLink
+    _membership: Membership
+    _assigned_message_id: str
+    """Names the trace line of an assignment, which has the generation or the member epoch."""
+    assigned: Sequence[TopicAndPartition] = ()
+    """The partitions that the member is currently consuming."""
+    has_uncommitted: bool = False
+
+    def __attrs_post_init__(self) -> None:
+        uses_sessions = self._client.rng.random() < 0.5
+        self._fetcher = Fetcher(client=self._client, metadata=self._metadata, recording=self._recording, uses_sessions=uses_sessions)
+        self._offsets = GroupOffsets(client=self._client, coordinator=self._coordinator, recording=self._recording)
+        self._process = self._recording.next_process()
 
     async def poll(self, timeout_ms: int) -> Records:
         """Polls once, and returns the records."""

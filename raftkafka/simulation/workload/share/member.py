@@ -74,29 +74,23 @@ class _Acknowledgement:
         return [offset for (offset, _), each in zip(self.acquired.records, self.types, strict=True) if each in FINAL]
 
 
+@attrs.define(eq=False, kw_only=True, slots=False)
 class ShareMember:
     """Consumes as a member of the share group until `running` is false."""
 
-    def __init__(
-        self,
-        *,
-        client: SimClient,
-        recording: Recording,
-        settings: WorkloadSettings,
-        group: str,
-        topics: Sequence[str],
-        deliveries: ShareDeliveries,
-    ) -> None:
-        self.running = True
-        self._client = client
-        self._recording = recording
-        self._settings = settings
-        self._topics = list(topics)
-        self._deliveries = deliveries
-        self._metadata = MetadataCache(client, topics)
-        self._coordinator = CoordinatorLink(client, group)
-        self._assigned: Sequence[TopicAndPartition] = ()
-        self._sessions: dict[int, _Session] = {}
+    _client: SimClient
+    _recording: Recording
+    _settings: WorkloadSettings
+    _group: str
+    _topics: Sequence[str]
+    _deliveries: ShareDeliveries
+    running: bool = True
+    _assigned: Sequence[TopicAndPartition] = ()
+    _sessions: dict[int, _Session] = attrs.field(factory=dict)
+
+    def __attrs_post_init__(self) -> None:
+        self._metadata = MetadataCache(self._client, self._topics)
+        self._coordinator = CoordinatorLink(self._client, self._group)
         self._reset()
 
     def _reset(self) -> None:
@@ -133,7 +127,7 @@ class ShareMember:
             group_id=self._coordinator.group,
             member_id=self._member_id,
             member_epoch=self._epoch,
-            subscribed_topic_names=self._topics if joins else None,
+            subscribed_topic_names=list(self._topics) if joins else None,
         )
         try:
             response = await self._coordinator.call(ApiKey.SHARE_GROUP_HEARTBEAT, request)

@@ -32,7 +32,6 @@ class FixedLog(LogMirror):
     def __init__(self, *batches: Batch) -> None:
         super().__init__(SimDisk())
         self.batches = list(batches)
-        self._bases = [each.base_offset for each in batches]
 
 
 def registration(**changed: Any) -> PartitionRegistration:

@@ -45,7 +45,6 @@ class WrittenLog(FixedLog):
         header = read_header(written)
         batch = Batch(base_offset, header.next_offset, 0, header.crc)
         self.batches.append(batch)
-        self._bases.append(base_offset)
         self._data.append(written)
         return batch
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 import struct
 from bisect import bisect_left
 from collections.abc import Iterator
+from operator import attrgetter
 from typing import NamedTuple
 
 from crc32c import crc32c
@@ -50,7 +51,6 @@ class _SealedSegment(NamedTuple):
     data: bytes
     size_bytes: int
     batches: list[Batch]
-    bases: list[int]
     places: list[tuple[str, int, int]]
 
 
@@ -64,7 +64,6 @@ class LogMirror:
         """Whether the log may have had holes at the last update. `batches` omits them and their stand-ins."""
         self._was_damaged = False
         self._disk = disk
-        self._bases: list[int] = []
         self._places: list[tuple[str, int, int]] = []
         self._segment: LogSegment | None = None
         self._position = 0
@@ -90,7 +89,7 @@ class LogMirror:
 
     def reread_after_loss(self, log: PartitionLog, *, is_dense: bool = True) -> None:
         """Rereads the log after data loss. Like recovery, it stops at the first invalid batch."""
-        self.batches, self._bases, self._places = [], [], []
+        self.batches, self._places = [], []
         for segment in log.segments:
             data, position = self._disk.peek(segment.log_path), 0
             while position + HEADER_SIZE <= len(data):
@@ -101,7 +100,6 @@ class LogMirror:
                 if not (is_plausible and follows and _has_valid_checksum(data, position, size_bytes, batch.crc)):
                     return
                 self.batches.append(batch)
-                self._bases.append(batch.base_offset)
                 self._places.append((segment.log_path, position, size_bytes))
                 position += size_bytes
 
@@ -111,20 +109,23 @@ class LogMirror:
 
     def batch_at(self, base_offset: int) -> Batch | None:
         """Returns the batch with this base offset, if any."""
-        index = bisect_left(self._bases, base_offset)
-        return self.batches[index] if index < len(self._bases) and self._bases[index] == base_offset else None
+        index = self._index_from(base_offset)
+        return self.batches[index] if index < len(self.batches) and self.batches[index].base_offset == base_offset else None
 
     def between(self, start_offset: int, end_offset: int) -> list[Batch]:
         """Returns the batches with a base offset in [start_offset, end_offset)."""
-        return self.batches[bisect_left(self._bases, start_offset) : bisect_left(self._bases, end_offset)]
+        return self.batches[self._index_from(start_offset) : self._index_from(end_offset)]
 
     def bytes_between(self, start_offset: int, end_offset: int) -> bytes:
         """Returns the raw bytes of the batches with a base offset in [start_offset, end_offset)."""
-        places = self._places[bisect_left(self._bases, start_offset) : bisect_left(self._bases, end_offset)]
+        places = self._places[self._index_from(start_offset) : self._index_from(end_offset)]
         return b"".join(self._disk.peek(path)[position : position + size] for path, position, size in places)
 
     def holds(self, batch: Batch) -> bool:
         return self.batch_at(batch.base_offset) == batch
+
+    def _index_from(self, offset: int) -> int:
+        return bisect_left(self.batches, offset, key=attrgetter("base_offset"))
 
     def _is_unchanged(self, active: LogSegment, data: bytearray) -> bool:
         """Returns whether the last batch that was read is still at the same position in the active segment."""
@@ -138,7 +139,6 @@ class LogMirror:
     def _reread(self, log: PartitionLog) -> int:
         before = self.batches
         self.batches = []
-        self._bases = []
         self._places = []
         self.damaged = None
         self._version = log.segments.version
@@ -161,15 +161,12 @@ class LogMirror:
         known = self._sealed.get(segment.log_path)
         if known is not None and known.size_bytes == segment.size_bytes and known.data == data:
             self.batches += known.batches
-            self._bases += known.bases
             self._places += known.places
             return
         first = len(self.batches)
         self._read(segment, data)
         if self.damaged is None:
-            self._sealed[segment.log_path] = _SealedSegment(
-                bytes(data), segment.size_bytes, self.batches[first:], self._bases[first:], self._places[first:]
-            )
+            self._sealed[segment.log_path] = _SealedSegment(bytes(data), segment.size_bytes, self.batches[first:], self._places[first:])
 
     def _read(self, segment: LogSegment, data: bytearray) -> None:
         position, end = self._position, min(segment.size_bytes, len(data))
@@ -184,7 +181,6 @@ class LogMirror:
             if not is_plausible:
                 break
             self.batches.append(batch)
-            self._bases.append(batch.base_offset)
             self._places.append((segment.log_path, position, size_bytes))
             self._last_position = position
             position += size_bytes

@@ -22,18 +22,16 @@ from raftkafka.metadata.image import MetadataImage
 from raftkafka.simulation.cluster_queries import machine_of
 from raftkafka.simulation.invariants.balance_checker import BalanceChecker
 from raftkafka.simulation.invariants.client_checker import ClientChecker
-from raftkafka.simulation.invariants.compaction_checker import CompactionChecker
-from raftkafka.simulation.invariants.group_checker import GroupChecker
 from raftkafka.simulation.invariants.groups import stale_commits_rejected
 from raftkafka.simulation.invariants.load_checker import LoadChecker
 from raftkafka.simulation.invariants.memory import ClusterMemory, ProcessMemory, RaftMemory
 from raftkafka.simulation.invariants.metadata_checker import MetadataChecker
 from raftkafka.simulation.invariants.producer_checker import ProducerChecker
 from raftkafka.simulation.invariants.raft_checker import RaftChecker
-from raftkafka.simulation.invariants.replica_checker import ReplicaChecker
+from raftkafka.simulation.invariants.replica_checker import ContentCheckers, ReplicaChecker
 from raftkafka.simulation.invariants.replicas import logs_survive_crashes
 from raftkafka.simulation.invariants.response_checker import ResponseChecker
-from raftkafka.simulation.invariants.share_checker import ShareMemberChecker, ShareStateChecker
+from raftkafka.simulation.invariants.share_checker import ShareMemberChecker
 from raftkafka.simulation.invariants.transaction_checker import TransactionChecker
 from raftkafka.simulation.machine import Machine, SimProcess
 from raftkafka.simulation.workload.clients import Clients
@@ -72,11 +70,8 @@ class Invariants:
         self._left_log_bounds: dict[str, bool] = {}
         """Whether the last process of each machine left its `log-bounds` files. A full disk prevents that."""
         self._metadata: MetadataChecker | None = None
-        self._groups = GroupChecker()
-        self._transactions = TransactionChecker()
-        self._producers = ProducerChecker(self._transactions.bumps_epoch_per_transaction)
-        self._shares = ShareStateChecker()
-        self._compaction = CompactionChecker()
+        transactions = TransactionChecker()
+        self._contents = ContentCheckers(transactions=transactions, producers=ProducerChecker(transactions.bumps_epoch_per_transaction))
         self.balance = BalanceChecker(world)
         self._world = world
         world.machine_checks.append(self.check)
@@ -88,8 +83,8 @@ class Invariants:
     def listen(self, clients: Clients) -> None:
         """Starts the checks that need to know what a client intended or knew when it sent a request."""
         recording = clients.recording
-        checker = ClientChecker(self.memory, self._groups)
-        self._transactions.listen(recording.transactions)
+        checker = ClientChecker(self.memory, self._contents.groups)
+        self._contents.transactions.listen(recording.transactions)
         recording.on_operation = checker.check_operation
         recording.on_latest_offset = checker.check_end_offset
         recording.on_offset_commit = stale_commits_rejected
@@ -100,7 +95,7 @@ class Invariants:
         recording.commits_known = checker.commits_known
         recording.on_offset_fetch = checker.check_fetched_offsets
         if clients.shares is not None:
-            clients.shares.deliveries.listener = ShareMemberChecker(checker, self._shares)
+            clients.shares.deliveries.listener = ShareMemberChecker(checker, self._contents.shares)
         self.memory.expired = lambda name, offset: recording.expired(partition_named(name), offset)
 
     def _check_event(self, name: str, event: ObservedEvent) -> None:
@@ -134,8 +129,8 @@ class Invariants:
         if seen.replicas.dirty:
             seen.replicas.check()
         seen.loads.check()
-        if self._transactions.completed:
-            self._transactions.check_completed(self.memory)
+        if self._contents.transactions.completed:
+            self._contents.transactions.check_completed(self.memory)
         if seen.responses.unchecked:
             seen.responses.check()
 
@@ -200,7 +195,7 @@ class Invariants:
         # A power failure during a start can tear the new `log-bounds`, although no log has changed.
         if process.is_unclean_restart and (has_lost_power or not self._left_log_bounds.get(machine.name, True)):
             memory.processes[node_id].started_with_loss = True  # The broker cannot prove its logs complete, and must assume a loss.
-        responses = process.frame_listener = ResponseChecker(memory, components.services, self._producers)
+        responses = process.frame_listener = ResponseChecker(memory, components.services, self._contents.producers)
         return _CheckedProcess(
             process=process,
             node=node,
@@ -208,18 +203,7 @@ class Invariants:
             raft=RaftChecker(memory.raft, components.raft, components),
             loads=LoadChecker(components, machine.disk),
             responses=responses,
-            replicas=ReplicaChecker(
-                memory,
-                memory.processes[node_id],
-                components,
-                machine.disk,
-                group_checker=self._groups,
-                transaction_checker=self._transactions,
-                producer_checker=self._producers,
-                share_checker=self._shares,
-                compaction_checker=self._compaction,
-                is_damaged=machine.may_fail,
-            ),
+            replicas=ReplicaChecker(memory, components, machine.disk, self._contents, is_damaged=machine.may_fail),
         )
 
     def _incomplete_partitions(self, node_id: NodeId, *, has_lost_power: bool) -> dict[PartitionKey, None]:

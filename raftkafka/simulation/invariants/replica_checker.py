@@ -16,7 +16,7 @@ from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.invariants import compaction, directories, metadata, raft, replicas
 from raftkafka.simulation.invariants.compaction_checker import CompactionChecker
 from raftkafka.simulation.invariants.group_checker import GroupChecker
-from raftkafka.simulation.invariants.memory import ClusterMemory, PartitionMemory, ProcessMemory, ReplicaView
+from raftkafka.simulation.invariants.memory import ClusterMemory, PartitionMemory, ReplicaView
 from raftkafka.simulation.invariants.mirror import LogMirror, Producer
 from raftkafka.simulation.invariants.producer_checker import ProducerChecker
 from raftkafka.simulation.invariants.share_checker import ShareStateChecker
@@ -39,39 +39,32 @@ class _Replica:
     clean_end_offset: int = -1
 
 
+@attrs.frozen(kw_only=True)
+class ContentCheckers:
+    """The checkers that read the records of the replicas. All processes of a cluster share them."""
+
+    transactions: TransactionChecker
+    producers: ProducerChecker
+    groups: GroupChecker = attrs.field(factory=GroupChecker)
+    shares: ShareStateChecker = attrs.field(factory=ShareStateChecker)
+    compaction: CompactionChecker = attrs.field(factory=CompactionChecker)
+
+
 class ReplicaChecker:
     """Checks the replicas of one process. All checkers share `memory`."""
 
     def __init__(
-        self,
-        memory: ClusterMemory,
-        process: ProcessMemory,
-        components: Components,
-        disk: SimDisk,
-        *,
-        group_checker: GroupChecker,
-        transaction_checker: TransactionChecker,
-        producer_checker: ProducerChecker,
-        share_checker: ShareStateChecker,
-        compaction_checker: CompactionChecker,
-        is_damaged: bool,
+        self, memory: ClusterMemory, components: Components, disk: SimDisk, contents: ContentCheckers, *, is_damaged: bool
     ) -> None:
         self._memory = memory
-        self._process = process
-        self._manager = components.replicas
+        self._components = components
         self._node_id: NodeId = components.services.node_id
+        self._process = memory.processes[self._node_id]
         self._disk = disk
+        self._contents = contents
         self._is_damaged = is_damaged
         self._compacts = components.services.config.log_cleaner_enable
         self._hosted = components.replicas.hosted
-        self._coordinator = components.groups
-        self._group_checker = group_checker
-        self._transactions = components.transactions
-        self._transaction_checker = transaction_checker
-        self._producer_checker = producer_checker
-        self._share = components.services.share
-        self._share_checker = share_checker
-        self._compaction_checker = compaction_checker
         self.dirty: dict[Partition, None] = {}
         """The partitions that have changed since the last check."""
         self._seen: dict[Partition, _Replica] = {}
@@ -98,13 +91,13 @@ class ReplicaChecker:
                 self._changed(partition, replica, view)
             if replica.memory.is_compacted and view.is_online and partition.log.clean_end_offset != replica.clean_end_offset:
                 self._cleaned(partition, replica, view)
-        self._transaction_checker.check_appends()
+        self._contents.transactions.check_appends()
 
     def _cleaned(self, partition: Partition, replica: _Replica, view: ReplicaView) -> None:
         """Checks a compacted log after a cleaner round, or after this process has opened it."""
         replica.clean_end_offset = partition.log.clean_end_offset
         self._read_log(partition, view, replica.memory, is_first=False)
-        self._compaction_checker.check(view, replica.memory, replica.memory.mirrors[self._node_id], partition.log)
+        self._contents.compaction.check(view, replica.memory, replica.memory.mirrors[self._node_id], partition.log)
 
     def _mark_dirty(self, partitions: Iterable[Partition]) -> None:
         self.dirty.update(dict.fromkeys(partitions))
@@ -175,11 +168,11 @@ class ReplicaChecker:
             if mirror is not None and mirror.has_holes:
                 pass  # the coordinator's state has records that its log cannot read
             elif partition.topic == OFFSETS_TOPIC and mirror is not None:
-                self._group_checker.check(view, memory, mirror, self._coordinator)
+                self._contents.groups.check(view, memory, mirror, self._components.groups)
             elif partition.topic == TRANSACTIONS_TOPIC and mirror is not None:
-                self._transaction_checker.check(view, memory, mirror, self._transactions)
+                self._contents.transactions.check(view, memory, mirror, self._components.transactions)
             elif partition.topic == SHARE_STATE_TOPIC and mirror is not None:
-                self._share_checker.check(view, memory, mirror, self._share.coordinator)
+                self._contents.shares.check(view, memory, mirror, self._components.services.share.coordinator)
         if truncated and self._memory.is_registered(self._node_id):
             replicas.leader_candidate_completeness(view, memory)
         if truncated and before is not None:
@@ -243,7 +236,7 @@ class ReplicaChecker:
         else:
             replicas.log_matching(view, new, previous, memory, has_holes=mirror.has_holes)
         if view.leads:
-            self._transaction_checker.appended(view, memory, mirror, new)
+            self._contents.transactions.appended(view, memory, mirror, new)
 
     def _check_epochs(self, before: ReplicaView | None, view: ReplicaView, memory: PartitionMemory) -> None:
         if before is not None:
@@ -252,7 +245,7 @@ class ReplicaChecker:
             replicas.one_leader_per_epoch(view, memory)
             if before is None or not before.leads or before.leader_epoch != view.leader_epoch:
                 self._elected(view, memory)
-        replicas.fetcher_sanity(view, self._manager.fetched_from(memory.key))
+        replicas.fetcher_sanity(view, self._components.replicas.fetched_from(memory.key))
         registration = memory.registration
         # A change that was committed together with the deletion of its topic appears in no metadata image.
         if registration is not None and memory.key.topic_id in self._memory.image.topics.by_id:
@@ -290,9 +283,9 @@ class ReplicaChecker:
                 memory.committed[batch.base_offset] = batch
                 memory.last_committed = batch
                 memory.history.add(batch.base_offset, mirror.bytes_between(batch.base_offset, batch.next_offset))
-            self._producer_checker.committed(view, memory, mirror)
+            self._contents.producers.committed(view, memory, mirror)
             if memory.is_compacted:
-                self._compaction_checker.committed(view, memory, mirror)
+                self._contents.compaction.committed(view, memory, mirror)
         memory.true_high_watermark = memory.losses_at[memory.losses] = view.high_watermark
         for other in memory.views.values():
             if other.log_end_offset < view.high_watermark and self._memory.is_registered(other.node_id):

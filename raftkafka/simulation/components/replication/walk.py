@@ -331,9 +331,7 @@ class Walk:
         return self.rng.choice((TOPIC, *TOPICS))
 
     def registration(self, topic: str) -> PartitionRegistration:
-        registration = self.world.image.partition(self.keys[topic])
-        assert registration is not None
-        return registration
+        return self.world.registration(self.keys[topic])
 
     def is_active(self, node_id: NodeId) -> bool:
         return self.world.image.brokers[node_id].is_active

@@ -16,8 +16,8 @@ from raftkafka.base.scheduler import CooperativeScheduler
 from raftkafka.broker.quorum.metadata_publisher import snapshot_delta
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.config.topic import LogConfig
-from raftkafka.metadata.control_messages import AlterPartition, AlterPartitionReply, AlterPartitionResult
-from raftkafka.metadata.image import ImageEntry, MetadataImage
+from raftkafka.metadata.control_messages import AlterPartition, AlterPartitionItem, AlterPartitionReply, AlterPartitionResult
+from raftkafka.metadata.image import ImageEntry, MetadataImage, PartitionRegistration
 from raftkafka.metadata.records import (
     BrokerRegistrationChangeRecord,
     PartitionChangeRecord,
@@ -272,18 +272,20 @@ class World:
         in_sync = None if isr is None else tuple(NodeId(node_id) for node_id in isr)
         self.commit_metadata(PartitionChangeRecord(topic_id=key.topic_id, partition=key.partition, leader=NodeId(leader), isr=in_sync))
 
-    def isr(self, key: PartitionKey = KEY) -> tuple[int, ...]:
-        """Returns the ISR that the controller has committed."""
+    def registration(self, key: PartitionKey) -> PartitionRegistration:
         registration = self.image.partition(key)
         assert registration is not None
-        return registration.isr
+        return registration
+
+    def isr(self, key: PartitionKey = KEY) -> tuple[int, ...]:
+        """Returns the ISR that the controller has committed."""
+        return self.registration(key).isr
 
     def elr_after(self, key: PartitionKey, isr: tuple[NodeId, ...]) -> tuple[NodeId, ...]:
         """Returns the eligible leader replicas for a new ISR (KIP-966): the replicas that left while it fell or stayed below
         its minimum.
         """
-        registration = self.image.partition(key)
-        assert registration is not None
+        registration = self.registration(key)
         if len(isr) >= self.min_insync_replicas:
             return ()
         return tuple(dict.fromkeys(n for n in (*registration.elr, *registration.isr) if n not in isr))
@@ -347,22 +349,20 @@ class World:
 
     def deliver(self) -> bool:
         """Delivers the oldest message that can be delivered."""
-        for index, (source, target, action) in enumerate(self.queue):
-            if (source, target) not in self.blocked and target not in self.down and source not in self.down:
-                del self.queue[index]
-                action()
-                return True
-        return False
+        return self._deliver_one(min)
 
     def deliver_any(self, rng: random.Random) -> bool:
         """Delivers the oldest message of a random link. Messages stay in order only within a link."""
+        return self._deliver_one(rng.choice)
+
+    def _deliver_one(self, choose_index: Callable[[list[int]], int]) -> bool:
         heads: dict[tuple[NodeId, NodeId], int] = {}
         for index, (source, target, _) in enumerate(self.queue):
             if (source, target) not in self.blocked and target not in self.down and source not in self.down:
                 heads.setdefault((source, target), index)
         if not heads:
             return False
-        index = rng.choice(list(heads.values()))
+        index = choose_index(list(heads.values()))
         _, _, action = self.queue[index]
         del self.queue[index]
         action()
@@ -450,14 +450,7 @@ class World:
         """Applies one of `alter_requests`, or rejects all its partitions with `error`."""
         self.alter_requests.remove(entry)
         node, request = entry
-        results: list[AlterPartitionResult] = []
-        for item in request.partitions:
-            key = PartitionKey(item.topic_id, item.partition)
-            if error is not ErrorCode.NONE:
-                results.append(AlterPartitionResult(topic_id=item.topic_id, partition=item.partition, error=error))
-                continue
-            results.append(self._alter(node, key, item.new_isr, item.leader_epoch, item.partition_epoch))
-        reply = AlterPartitionReply(partitions=tuple(results))
+        reply = AlterPartitionReply(partitions=tuple(self._alter(item, error or self._error_of(node, item)) for item in request.partitions))
         if self.held_responses is not None:
             self.held_responses.append((node, reply))
         elif self.slow_replies:
@@ -476,26 +469,27 @@ class World:
         node.manager.alter_partition_reply(reply, self.now_ms)
         self.process_pending(node)
 
-    def _alter(self, node: Node, key: PartitionKey, new_isr: object, leader_epoch: int, partition_epoch: int) -> AlterPartitionResult:
-        registration = self.image.partition(key)
-        assert isinstance(new_isr, tuple)
+    def _error_of(self, node: Node, item: AlterPartitionItem) -> ErrorCode:
+        registration = self.image.partition(PartitionKey(item.topic_id, item.partition))
         if registration is None:
-            return AlterPartitionResult(topic_id=key.topic_id, partition=key.partition, error=ErrorCode.UNKNOWN_TOPIC_ID)
-        error = ErrorCode.NONE
-        if leader_epoch != registration.leader_epoch or registration.leader != node.node_id:
-            error = ErrorCode.FENCED_LEADER_EPOCH
-        elif partition_epoch != registration.partition_epoch:
-            error = ErrorCode.INVALID_UPDATE_VERSION
-        elif not all(self._is_eligible(member.node_id, member.broker_epoch) for member in new_isr):
-            error = ErrorCode.INELIGIBLE_REPLICA
+            return ErrorCode.UNKNOWN_TOPIC_ID
+        if item.leader_epoch != registration.leader_epoch or registration.leader != node.node_id:
+            return ErrorCode.FENCED_LEADER_EPOCH
+        if item.partition_epoch != registration.partition_epoch:
+            return ErrorCode.INVALID_UPDATE_VERSION
+        if not all(self._is_eligible(member.node_id, member.broker_epoch) for member in item.new_isr):
+            return ErrorCode.INELIGIBLE_REPLICA
+        return ErrorCode.NONE
+
+    def _alter(self, item: AlterPartitionItem, error: ErrorCode) -> AlterPartitionResult:
+        key = PartitionKey(item.topic_id, item.partition)
         if error is not ErrorCode.NONE:
             return AlterPartitionResult(topic_id=key.topic_id, partition=key.partition, error=error)
-        isr = tuple(member.node_id for member in new_isr)
+        isr = tuple(member.node_id for member in item.new_isr)
         record = PartitionChangeRecord(topic_id=key.topic_id, partition=key.partition, isr=isr, elr=self.elr_after(key, isr))
         self.image, _ = self.image.apply([record], len(self.records), 1)
         self.records.append(record)
-        changed = self.image.partition(key)
-        assert changed is not None
+        changed = self.registration(key)
         return AlterPartitionResult(
             topic_id=key.topic_id,
             partition=key.partition,

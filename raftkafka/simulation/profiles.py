@@ -39,6 +39,8 @@ SUFFIX = ".toml"
 ALL_KINDS = "all"
 PROPERTIES = "properties"
 LIMITS = "limits"
+_VALUE_TYPES = {PROPERTIES: str, LIMITS: int}
+"""The type of the values in each table that may have any keys."""
 FORMAT = 1
 MIXED = "+mixed"
 """A suffix for profile names that adds clients of every kind."""
@@ -120,12 +122,8 @@ def load_profile(name_or_path: str) -> Profile:
     if not os.path.isfile(path):  # `Path.is_file` raises an error for a name that is too long.
         raise ProfileError(f"there is no profile {name_or_path!r}; {_nearest(name_or_path, profile_names())}")
     try:
-        values = read_toml_file(path)
-    except (OSError, InvalidToml) as error:
-        raise ProfileError(f"{path}: {error}") from None
-    try:
-        return profile_from(path.stem, values)
-    except (ProfileError, InvalidFault) as error:
+        return profile_from(path.stem, read_toml_file(path))
+    except (OSError, InvalidToml, ProfileError, InvalidFault) as error:
         raise ProfileError(f"{path}: {error}") from None
 
 
@@ -183,10 +181,8 @@ def profile_from(name: str, values: Mapping[str, Any]) -> Profile:
 def _with(part: Any, path: str, value: Any) -> Any:
     """Returns a copy of `part` with the value at `path` replaced. Raises `ProfileError` for an unknown path or a wrong type."""
     name, _, rest = path.partition(".")
-    if name == PROPERTIES and rest:
-        return attrs.evolve(part, properties={**part.properties, rest: _typed(value, str, path)})
-    if name == LIMITS and rest:
-        return attrs.evolve(part, limits={**part.limits, rest: _typed(value, int, path)})
+    if name in _VALUE_TYPES and rest:
+        return attrs.evolve(part, **{name: {**getattr(part, name), rest: _typed(value, _VALUE_TYPES[name], path)}})
     if name not in _fields(part):
         raise ProfileError(f"there is no setting {path!r}; {_nearest(name, _fields(part))}")
     before = getattr(part, name)
@@ -205,10 +201,8 @@ def _read(part: Any, values: Mapping[str, Any], prefix: str) -> Any:
 def _value(before: Any, value: Any, of_type: Any, path: str) -> Any:
     if attrs.has(type(before)):
         return _read(before, _typed(value, dict, path), f"{path}.")
-    if path == PROPERTIES:
-        return {key: _typed(each, str, f"{path}.{key}") for key, each in _typed(value, dict, path).items()}
-    if path == LIMITS:
-        return {key: _typed(each, int, f"{path}.{key}") for key, each in _typed(value, dict, path).items()}
+    if path in _VALUE_TYPES:
+        return {key: _typed(each, _VALUE_TYPES[path], f"{path}.{key}") for key, each in _typed(value, dict, path).items()}
     if path == "choices":
         return {key: tuple(_typed(each, list, f"{path}.{key}")) for key, each in _typed(value, dict, path).items()}
     if isinstance(before, tuple):

@@ -27,26 +27,20 @@ def setting_error(setting: str) -> str | None:
         return None if value in ACKS_VALUES else f"acks must be {' or '.join(ACKS_VALUES)}"
     if key == REPLICATION_FACTOR:
         return None if value.isdecimal() and len(value) < 10 and int(value) > 0 else "replication.factor must be a positive integer"
-    if key == BROKEN_RULES_KEY:
-        try:
-            rules_named(value)
-        except UnknownRule as error:
-            return str(error)
-        return None
-    if key in TOPIC_DEFS:
-        try:
-            check_topic_configs({key: value})
-        except ApiError as error:
-            return str(error)
-        return None
-    if key not in BROKER_DEFS or key.startswith(SIMULATOR_PREFIXES):
-        near = nearest_names(key, [ACKS, REPLICATION_FACTOR, *TOPIC_DEFS, *BROKER_DEFS])
-        return f"there is no setting {key!r} to change{f'; did you mean {near[0]!r}?' if near and near[0] != key else ''}"
     try:
-        parse_value(BROKER_DEFS[key], value)
-    except InvalidValue as error:
+        if key == BROKEN_RULES_KEY:
+            rules_named(value)
+            return None
+        if key in TOPIC_DEFS:
+            check_topic_configs({key: value})
+            return None
+        if key in BROKER_DEFS and not key.startswith(SIMULATOR_PREFIXES):
+            parse_value(BROKER_DEFS[key], value)
+            return broker_value_error(key, value) or None
+    except (UnknownRule, ApiError, InvalidValue) as error:
         return str(error)
-    return broker_value_error(key, value) or None
+    near = nearest_names(key, [ACKS, REPLICATION_FACTOR, *TOPIC_DEFS, *BROKER_DEFS])
+    return f"there is no setting {key!r} to change{f'; did you mean {near[0]!r}?' if near and near[0] != key else ''}"
 
 
 def rules_set_by(setting: str) -> Rules:

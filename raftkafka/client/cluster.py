@@ -14,7 +14,6 @@ Sources: Kafka's admin client as its documentation describes it (default.api.tim
 from __future__ import annotations
 
 import contextlib
-import math
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from typing import Any
 
@@ -238,8 +237,8 @@ class ClusterClient:
         return await self._retry_while(send_once, _COORDINATOR_MOVED, timeout_s)
 
     async def send_when_loaded(self, message: object, broker_id: int) -> Any:
-        """Sends a request to a broker, and retries without a time limit while one of its coordinators is loading."""
-        return await self._retry_while(lambda: self.send(message, broker_id), _COORDINATOR_LOADING, math.inf)
+        """Sends a request to a broker, and retries until the timeout while one of its coordinators is loading."""
+        return await self._retry_while(lambda: self.send(message, broker_id), _COORDINATOR_LOADING, None)
 
     async def coordinator_id(self, key: str, key_type: int = GROUP_COORDINATOR, timeout_s: float | None = None) -> int:
         """Returns the id of the broker that coordinates a group or a transactional id, and waits until there is one."""
@@ -421,12 +420,11 @@ async def open_cluster(
 
 
 def _codes(response: Any) -> list[int]:
-    """Returns the top-level error code of a response, and the error codes of the entries in its lists."""
+    """Returns the top-level error code of a response, and the error codes of the entries in its lists at any depth."""
     codes = [getattr(response, "error_code", 0)]
-    for name in dir(type(response)):
-        entries = None if name.startswith("_") else getattr(response, name)
+    for entries in attrs.astuple(response, recurse=False):
         if isinstance(entries, list):
-            codes.extend(getattr(entry, "error_code", 0) for entry in entries)
+            codes.extend(code for entry in entries if attrs.has(type(entry)) for code in _codes(entry))
     return codes
 
 

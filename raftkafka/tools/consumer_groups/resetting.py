@@ -8,12 +8,9 @@ from __future__ import annotations
 import time
 from collections.abc import Mapping, Sequence
 
-import trio
-
-from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.base.tables import padded, widest
-from raftkafka.client.cluster import BACKOFF_S, ClusterClient
+from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic
 from raftkafka.tools.command_line.input_files import IO_EXCEPTION, read_input_file
 from raftkafka.tools.command_line.options import Options
@@ -31,7 +28,6 @@ from raftkafka.tools.java.order import in_hash_map_order, partition_hash, string
 _LAST_OFFSET_COMMIT_WITH_NAMES = 9
 _LOGGER = "org.apache.kafka.tools.OffsetsUtils"
 _WIDTH = 15
-_COORDINATOR_MOVES = (ErrorCode.NOT_COORDINATOR, ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
 
 
 async def reset_offsets(cluster: ClusterClient, options: Options) -> None:
@@ -168,12 +164,8 @@ async def commit_offsets(cluster: ClusterClient, group_id: str, plan: Plan) -> N
         entry = topics.setdefault(topic, OffsetCommitRequestTopic(name=topic, partitions=[]))
         entry.partitions.append(OffsetCommitRequestPartition(partition_index=number, committed_offset=offset, committed_metadata=""))
     request = OffsetCommitRequest(group_id=group_id, topics=list(topics.values()))
-    while True:
-        response = await cluster.send_to_coordinator(group_id, request, max_version=_LAST_OFFSET_COMMIT_WITH_NAMES)
-        codes = [partition.error_code for topic in response.topics for partition in topic.partitions if partition.error_code]
-        if not any(code in _COORDINATOR_MOVES for code in codes):
-            break
-        await trio.sleep(BACKOFF_S)
+    response = await cluster.send_to_coordinator(group_id, request, max_version=_LAST_OFFSET_COMMIT_WITH_NAMES)
+    codes = [partition.error_code for topic in response.topics for partition in topic.partitions if partition.error_code]
     if codes:
         raise request_failure(codes[0], wrapped=True)
 

@@ -12,7 +12,6 @@ from starlette.responses import Response
 
 from raftkafka.client.connection import RequestFailed
 from raftkafka.cluster.layout import ClusterError
-from raftkafka.tools.consumer_groups.failure import CommandFailed
 from raftkafka.tools.errors import ToolError, UsageError
 from raftkafka.tools.run import error_message_of
 
@@ -43,7 +42,7 @@ def json_handler(work: Callable[[Request], Awaitable[object]]) -> Handler:
             return response if isinstance(response, Response) else as_json(response)
         except BadRequest as error:
             return as_json({"error": str(error)}, 400)
-        except (ToolError, UsageError, CommandFailed, ClusterError) as error:
+        except (ToolError, UsageError, ClusterError) as error:
             return as_json({"error": str(error).rpartition("Exception: ")[2]}, 409)
         except RequestFailed as error:
             return as_json({"error": str(error)}, 503)

@@ -35,7 +35,15 @@ from raftkafka.protocol.messages.metadata import (
     MetadataResponsePartition,
     MetadataResponseTopic,
 )
+from raftkafka.protocol.messages.offset_commit import (
+    OffsetCommitRequest,
+    OffsetCommitResponse,
+    OffsetCommitResponsePartition,
+    OffsetCommitResponseTopic,
+)
 from raftkafka.protocol.registry import APIS
+from raftkafka.tools import groups
+from raftkafka.tools.run import exit_code_of
 
 DISCONNECT = object()
 """A scripted response that closes the connection instead of responding."""
@@ -223,6 +231,34 @@ async def test_coordinator_is_rediscovered_after_it_moves_or_fails() -> None:
         async with open_cluster(f"127.0.0.1:{first.port}") as cluster:
             assert await cluster.send_to_coordinator("g", DeleteGroupsRequest(groups_names=["g"])) == group_deleted(ErrorCode.NONE)
     assert (first.requested.count("DeleteGroups"), second.requested.count("DeleteGroups")) == (1, 2)
+
+
+async def test_coordinator_that_keeps_loading_is_not_retried_beyond_the_timeout() -> None:
+    async with brokers(1) as (only,):
+        loading = ListGroupsResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
+        only.script("ListGroups", loading)
+        async with open_cluster(f"127.0.0.1:{only.port}", timeout_s=1) as cluster:
+            with trio.fail_after(20):
+                assert await cluster.send_when_loaded(ListGroupsRequest(), 1) == loading
+
+
+async def test_coordinator_error_of_a_partition_is_retried() -> None:
+    def committed(code: ErrorCode) -> OffsetCommitResponse:
+        return OffsetCommitResponse(topics=[OffsetCommitResponseTopic(partitions=[OffsetCommitResponsePartition(error_code=code)])])
+
+    async with brokers(1) as (only,):
+        only.script("FindCoordinator", FindCoordinatorResponse(coordinators=[Coordinator(key="g", node_id=1)]))
+        only.script("OffsetCommit", committed(ErrorCode.NOT_COORDINATOR), committed(ErrorCode.NONE))
+        async with open_cluster(f"127.0.0.1:{only.port}") as cluster:
+            assert await cluster.send_to_coordinator("g", OffsetCommitRequest(group_id="g")) == committed(ErrorCode.NONE)
+
+
+async def test_error_of_list_groups_is_no_bug_of_kafka_groups(capsys: pytest.CaptureFixture[str]) -> None:
+    async with brokers(1) as (only,):
+        only.script("ListGroups", ListGroupsResponse(error_code=ErrorCode.UNKNOWN_SERVER_ERROR))
+        arguments = ["--bootstrap-server", f"127.0.0.1:{only.port}", "--list"]
+        assert await trio.to_thread.run_sync(exit_code_of, lambda: groups.main(arguments)) == 1
+    assert "UnknownServerException" in capsys.readouterr().err
 
 
 async def test_partitions_are_routed_to_their_leaders() -> None:

@@ -24,7 +24,6 @@ from raftkafka.console.coordinators import list_groups
 from raftkafka.console.polling.live_state import LiveState
 from raftkafka.console.polling.topic_stats import MAX_PAUSE_S, log_offsets
 from raftkafka.console.target import Target
-from raftkafka.tools.consumer_groups.failure import CommandFailed
 from raftkafka.tools.consumer_groups.groups import committed_offsets
 from raftkafka.tools.consumer_groups.log_offsets import LATEST
 from raftkafka.tools.errors import ToolError
@@ -99,7 +98,7 @@ class LagPoller:
             try:
                 async with self._target.client() as cluster:
                     await self._poll(cluster)
-            except (RequestFailed, PeerError, CommandFailed, ToolError) as error:
+            except (RequestFailed, PeerError, ToolError) as error:
                 self.total = None
                 self._live_state.put("groupsFailure", str(error).rpartition("Exception: ")[2])
                 await trio.sleep(_RETRY_S)

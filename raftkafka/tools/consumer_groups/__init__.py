@@ -41,7 +41,7 @@ def main(arguments: Sequence[str]) -> int:
         settings = command_config(options.text("command-config"))
         settings["default.api.timeout.ms"] = str(options.long_value("timeout"))
         run_admin(options.required("bootstrap-server"), settings, lambda cluster: _run(cluster, options))
-    except (CommandFailed, ToolError, PeerError, RequestFailed) as error:
+    except (ToolError, PeerError, RequestFailed) as error:
         print_error(f"Executing consumer group command failed due to {java_text(error)}")
     return 0
 

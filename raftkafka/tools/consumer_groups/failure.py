@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.tools.errors import ToolError
 from raftkafka.tools.java.errors import response_error
 
 WRAPPED = "java.util.concurrent.ExecutionException: "
 """The prefix of an error that Apache Kafka's tool gets from a future."""
 
 
-class CommandFailed(Exception):
+class CommandFailed(ToolError):
     """The command failed. The message is the reason that Apache Kafka's tool prints."""
 
 

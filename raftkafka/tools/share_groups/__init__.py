@@ -53,6 +53,6 @@ def main(arguments: Sequence[str]) -> int:
         run_admin(options.required("bootstrap-server"), settings, work)
     except GroupHasMembers as error:
         raise ToolError(str(error)) from None
-    except (CommandFailed, ToolError, PeerError, RequestFailed) as error:
+    except (ToolError, PeerError, RequestFailed) as error:
         print_error(f"Executing share group command failed due to {java_text(error)}")
     return 0

@@ -122,7 +122,8 @@ def delete(
     table: GroupTable, group: ShareGroup, topics: Collection[TopicId], done: Callable[[ApiError | None, Instant], None], instant: Instant
 ) -> None:
     """Deletes the state of these topics, and calls `done` on commit or failure. Raises `ApiError` if the append fails."""
-    group_id, keys = group.group_id, [key for key in group.states.known if key.topic_id in topics]
+    group_id = group.group_id
+    keys = sorted(key for key in group.states.known if key.topic_id in topics)
     for topic_id, name in group.states.deleting.items():
         if topic_id in topics:  # an earlier attempt failed halfway, and its leftover state would fence a new group with this id
             keys += [PartitionKey(topic_id, number) for number in range(table.topics.partition_count(name))]

@@ -183,6 +183,15 @@ def test_deleting_a_group_deletes_its_partition_state(world: ShareWorld) -> None
     assert not world.call(world.coordinator.list_groups, ListGroupsRequest(), 5).value.groups
 
 
+def test_state_is_deleted_in_an_order_that_does_not_depend_on_hashes() -> None:
+    world = ShareWorld(topics=Topics({OFFSETS_TOPIC: 1, "orders": 20}))
+    (a,) = joined(world, "a")
+    a.beat(epoch=-1)
+    world.call(world.coordinator.delete_groups, DeleteGroupsRequest(groups_names=["g"]), 2)
+    ((_, state_requests, _),) = world.requests
+    assert [key.partition for key in state_requests] == list(range(20))
+
+
 @pytest.mark.slow
 def test_large_group_is_assigned_in_short_steps() -> None:
     world = ShareWorld(topics=Topics({OFFSETS_TOPIC: 1, "orders": 1_000}))

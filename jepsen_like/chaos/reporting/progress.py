@@ -18,22 +18,22 @@ class ProgressLine:
     def __init__(self, *, is_quiet: bool = False) -> None:
         self._is_quiet = is_quiet
         self._console = Console(file=sys.stdout, highlight=False)
-        self._run_session = Live(console=self._console, refresh_per_second=4, transient=True) if self._console.is_terminal else None
+        self._display = Live(console=self._console, refresh_per_second=4, transient=True) if self._console.is_terminal else None
         self._shown_s = -PLAIN_EVERY_S
 
     def __enter__(self) -> ProgressLine:
-        if self._run_session is not None:
-            self._run_session.start()
+        if self._display is not None:
+            self._display.start()
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
-        if self._run_session is not None:
-            self._run_session.stop()
+        if self._display is not None:
+            self._display.stop()
 
     def show(self, elapsed_s: float, text: str) -> None:
         """Displays the current state. In a pipe, at most one line is printed every five seconds."""
-        if self._run_session is not None:
-            self._run_session.update(Text(text))
+        if self._display is not None:
+            self._display.update(Text(text))
         elif elapsed_s - self._shown_s >= PLAIN_EVERY_S:
             self._shown_s = elapsed_s
             self.say(text)

@@ -18,6 +18,7 @@ from raftkafka.coordinator.records import CoordinatorRecord
 from raftkafka.group.consumer.values import ClassicProtocols, CurrentAssignment, Member, MemberState, ResolvedRegex
 from raftkafka.group.modern.changes import (
     CommonChange,
+    CurrentAssignmentChange,
     Decoders,
     EpochChange,
     MemberChange,
@@ -30,7 +31,6 @@ from raftkafka.group.modern.changes import (
     read_target,
     read_target_epoch,
 )
-from raftkafka.group.modern.changes import CurrentAssignmentChange as CurrentAssignmentChange
 from raftkafka.group.modern.values import Partitions
 from raftkafka.protocol.messages import consumer_group_records as schemas
 

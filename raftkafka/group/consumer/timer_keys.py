@@ -1,4 +1,4 @@
-"""The keys of a consumer group member's timers. `watch` starts these timers, and removing a member cancels them."""
+"""The keys of a consumer group member's timers. `member_timers.py` starts these timers, and removing a member cancels them."""
 
 from __future__ import annotations
 

@@ -80,7 +80,8 @@ class GroupChecker:
             replay.state.committed(records[-1].offset + 1)
 
     def _check_consumer_group(self, state: GroupState, record: LogRecord) -> None:
-        from raftkafka.group.consumer.changes import CurrentAssignmentChange, decode  # imported only if such groups exist
+        from raftkafka.group.consumer.changes import decode  # imported only if such groups exist
+        from raftkafka.group.modern.changes import CurrentAssignmentChange
 
         group_id, change = decode(record.key, record.value)
         group = state.consumers.get(group_id)

@@ -184,6 +184,10 @@ def test_voter_notices_an_older_metadata_log_after_a_power_failure() -> None:
     run_seed(326174857)
 
 
+def test_marker_of_the_new_leader_reuses_an_offset_whose_loss_no_node_could_notice() -> None:
+    run_seed(698313114)
+
+
 def test_seed_repeats_its_run() -> None:
     first: list[str] = []
     second: list[str] = []

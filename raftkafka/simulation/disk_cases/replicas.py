@@ -62,6 +62,10 @@ class Replicas:
         """Returns the topic's logs with every batch whose records are intact, even if its leader epoch is corrupt."""
         return {node_id: read_log(self._runtime.files(node_id), TOPIC, self._topic_ids[TOPIC]) for node_id in self._case.node_ids}
 
+    def without_new_batches(self, log: StoredLog) -> StoredLog:
+        """Returns a replica of the topic without what was written since the last damage, such as the marker of a transaction's timeout."""
+        return log.without(log.ids - self._ever_stored[TOPIC] - self._deleted)
+
     def note_write(self) -> None:
         self._stale.update(self._stop_order)
 

@@ -223,7 +223,7 @@ class CaseCluster:
                 self.admin.require_health("after the replacement")
             case Action.READ:
                 self.read(reads_committed=False, patience_ms=GLANCE_MS)
-                if self.has_leader() and self.ledger.give_up_unnoticed_end(self.leader_log()):
+                if self.has_leader() and self.ledger.give_up_unnoticed_end(self.replicas.without_new_batches(self.leader_log())):
                     self.replicas.note_unnoticed_loss()
             case Action.COMMIT_TAIL:
                 self._commit_tail()

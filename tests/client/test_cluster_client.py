@@ -247,7 +247,8 @@ async def test_coordinator_error_of_a_partition_is_retried() -> None:
         return OffsetCommitResponse(topics=[OffsetCommitResponseTopic(partitions=[OffsetCommitResponsePartition(error_code=code)])])
 
     async with brokers(1) as (only,):
-        only.script("FindCoordinator", FindCoordinatorResponse(coordinators=[Coordinator(key="g", node_id=1)]))
+        coordinator = Coordinator(key="g", node_id=1, host="127.0.0.1", port=only.port)
+        only.script("FindCoordinator", FindCoordinatorResponse(coordinators=[coordinator]))
         only.script("OffsetCommit", committed(ErrorCode.NOT_COORDINATOR), committed(ErrorCode.NONE))
         async with open_cluster(f"127.0.0.1:{only.port}") as cluster:
             assert await cluster.send_to_coordinator("g", OffsetCommitRequest(group_id="g")) == committed(ErrorCode.NONE)

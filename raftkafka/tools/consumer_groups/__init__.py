@@ -21,7 +21,7 @@ from raftkafka.tools.admin import command_config, run_admin
 from raftkafka.tools.command_line.options import Options
 from raftkafka.tools.consumer_groups.deleting import delete_groups, delete_offsets
 from raftkafka.tools.consumer_groups.describing import describe
-from raftkafka.tools.consumer_groups.failure import CommandFailed, print_error
+from raftkafka.tools.consumer_groups.failure import print_error
 from raftkafka.tools.consumer_groups.listing import list_groups
 from raftkafka.tools.consumer_groups.options import PARSER, check
 from raftkafka.tools.consumer_groups.regex import describe_regex

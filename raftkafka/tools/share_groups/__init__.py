@@ -18,7 +18,7 @@ from raftkafka.base.errors import PeerError
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.client.connection import RequestFailed
 from raftkafka.tools.admin import command_config, run_admin
-from raftkafka.tools.consumer_groups.failure import CommandFailed, print_error
+from raftkafka.tools.consumer_groups.failure import print_error
 from raftkafka.tools.consumer_groups.listing import chosen
 from raftkafka.tools.errors import ToolError
 from raftkafka.tools.java.errors import java_text

@@ -21,7 +21,7 @@ from raftkafka.base.never import NEVER_MS
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.protocol.fetch_codec import UNKNOWN_HIGH_WATERMARK, FetchPartitionResult, FetchRequestData
 from raftkafka.replication.deadlines import Deadlines
-from raftkafka.replication.fetch_context import FINAL_EPOCH, INITIAL_EPOCH, FetchContext, FetchedPartition, FetchSessions
+from raftkafka.replication.fetch_context import FINAL_EPOCH, INITIAL_EPOCH, NO_SESSION, FetchContext, FetchedPartition, FetchSessions
 from raftkafka.replication.fetch_reader import has_whole_log, is_throttled, read, record_follower_progress
 from raftkafka.replication.partition import Leader, Partition
 from raftkafka.replication.replicas import Replicas
@@ -168,8 +168,9 @@ class FetchService:
             collected.append((fetched, result))
             if result.error_code or result.diverging_epoch is not None or result.preferred_read_replica != -1:
                 is_enough = True
-            elif context.is_follower and 0 <= fetched.sent_log_start_offset < result.log_start_offset:
-                is_enough = True  # A DeleteRecords request may be waiting for the followers.
+            elif context.is_follower and context.session_id != NO_SESSION:
+                # A DeleteRecords request may be waiting for this follower, or it may soon lead. A session tells it only once.
+                is_enough |= 0 <= max(fetched.sent_log_start_offset, fetched.request.log_start_offset) < result.log_start_offset
         self._collected_bytes = size
         return collected, is_enough or (size > 0 and size >= min_bytes) or context.min_bytes <= 0
 

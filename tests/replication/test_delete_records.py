@@ -125,6 +125,22 @@ def test_leader_with_an_expired_session_reports_no_success(world: World, expires
     assert log_starts(world) == [0 if expires_first else 3, 0, 0]
 
 
+def test_follower_with_the_whole_log_learns_a_missed_deletion_without_a_delay(world: World) -> None:
+    """Its first fetch adds it to the ISR, so it may lead soon. The leader could hold that fetch, because the session exists already."""
+    world.create_topic(2, 3, key=KEY._replace(partition=1))
+    world.stop(3)
+    world.fence(3)
+    change_isr(world, 1, 2)
+    delete(world, 3)
+    world.run()
+    world.partition_network((1, 3))
+    world.restart(3)
+    world.run()
+    world.elect(2)
+    world.run()
+    assert log_starts(world) == [3, 3, 3]
+
+
 def test_restarted_replica_learns_the_log_start_from_the_new_leader(world: World) -> None:
     world.stop(3)
     world.fence(3)

@@ -93,10 +93,13 @@ def _loss_of_damage(partition: PartitionView, view: ClusterView, logs: Logs) -> 
     if leader.availability == IS_BEING_EXAMINED:
         return ""
     loss = f"{_ranges(leader.holes)}, which consumers then skip."
-    older = {f"node {node_id}": log.start_offset for node_id, log in by_node.items() if log.start_offset < leader.start_offset}
-    if older:
-        oldest = UnreadableOffsets(start_offset=min(older.values()), end_offset=leader.start_offset)
-        loss += f" The leader also lacks {_ranges([oldest])}, whose records move to a stray log on {listed(list(older))}."
+    for node_id, log in by_node.items():
+        if log.start_offset < leader.start_offset:
+            older = _ranges([UnreadableOffsets(start_offset=log.start_offset, end_offset=leader.start_offset)])
+            if any(hole.start_offset < leader.start_offset for hole in log.holes):  # Its repair must then begin at the leader's start.
+                loss += f" The leader also lacks {older}, whose records move to a stray log on node {node_id}."
+            else:
+                loss += f" The leader also lacks {older}, whose records stay on node {node_id} unless the topic is compacted."
     return loss
 
 

@@ -116,6 +116,15 @@ def test_loss_of_a_damaged_leader_includes_the_older_records_of_a_damaged_follow
     assert "also lacks the offsets 0 to 14, whose records move to a stray log on node 2" in output
 
 
+def test_follower_whose_hole_is_within_the_leaders_log_keeps_its_older_records(layout: ClusterLayout) -> None:
+    damaged = attrs.evolve(partition("orders", 0, (1, 2)), replicas=(1, 2))
+    view = attrs.evolve(HEALTHY, partitions=(damaged,)).snapshot().view
+    leader = NotableLog(start_offset=15, end_offset=40, holes=[UnreadableOffsets(start_offset=25, end_offset=30)])
+    follower = NotableLog(start_offset=0, end_offset=40, holes=[UnreadableOffsets(start_offset=15, end_offset=20)])
+    output = unclean_election_report(layout, view, {damaged.key: {1: leader, 2: follower}}, everything=False)
+    assert "also lacks the offsets 0 to 14, whose records stay on node 2 unless the topic is compacted" in output
+
+
 def test_status_offers_no_consent_while_the_leader_examines_its_log(layout: ClusterLayout) -> None:
     damaged = attrs.evolve(partition("orders", 0, (1,)), replicas=(1,))
     view = attrs.evolve(HEALTHY, partitions=(damaged,)).snapshot().view

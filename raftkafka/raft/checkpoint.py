@@ -22,6 +22,8 @@ from raftkafka.raft.frames import encode_frame, valid_frames
 CHECKPOINT_FILE = "quorum-checkpoint"
 UNMODIFIED_FILE = "meta.properties"
 """A file next to the checkpoint that the node never modifies. Its change time reveals a copy that was written over the original."""
+INITIAL_VOTERS_FILE = "initial-voters"
+"""The only file in Raft's directory that the node never modifies. It reveals a copy of that directory alone."""
 MAX_FILE_BYTES = 16_384
 """The file starts again with the latest checkpoint when it has reached this size."""
 
@@ -35,6 +37,8 @@ class Checkpoint:
     end_offset: int
     stamp: tuple[int, ...] = ()
     """The `stamp_of_files` at the time of the checkpoint. Release 0.5.0 records none."""
+    directory_stamp: tuple[int, ...] = ()
+    """The `stamp_of_directory` at that time. Releases up to 0.6.0 record none."""
 
 
 def checkpoint_path(directory: str) -> str:
@@ -45,12 +49,21 @@ def checkpoint_path(directory: str) -> str:
 def stamp_of_files(disk: Disk, directory: str) -> tuple[int, ...]:
     """Returns numbers that a copy of the node's files does not preserve. The checkpoint file must exist."""
     inode = disk.stamp(checkpoint_path(directory)).inode
-    unmodified = _next_to(directory, UNMODIFIED_FILE)
-    return (inode, *attrs.astuple(disk.stamp(unmodified))) if disk.exists(unmodified) else (inode,)
+    return inode, *_stamp_of(disk, _next_to(directory, UNMODIFIED_FILE))
+
+
+def stamp_of_directory(disk: Disk, directory: str) -> tuple[int, ...]:
+    """Returns numbers that a copy of Raft's directory does not preserve, or none if the quorum is static."""
+    return _stamp_of(disk, f"{directory}/{INITIAL_VOTERS_FILE}")
+
+
+def _stamp_of(disk: Disk, path: str) -> tuple[int, ...]:
+    return attrs.astuple(disk.stamp(path)) if disk.exists(path) else ()
 
 
 def encode_checkpoint(checkpoint: Checkpoint) -> bytes:
-    return b"".join(encode_frame([checkpoint.epoch, checkpoint.sequence, checkpoint.end_offset, *checkpoint.stamp]))
+    fields = [checkpoint.epoch, checkpoint.sequence, checkpoint.end_offset, *checkpoint.stamp]
+    return b"".join(encode_frame([*fields, checkpoint.directory_stamp] if checkpoint.directory_stamp else fields))
 
 
 def read_checkpoint(disk: Disk, directory: str) -> Checkpoint | None:
@@ -58,14 +71,16 @@ def read_checkpoint(disk: Disk, directory: str) -> Checkpoint | None:
     path = checkpoint_path(directory)
     checkpoint = None
     for epoch, sequence, end_offset, *stamp in valid_frames(disk.read_file(path) if disk.exists(path) else b""):
-        checkpoint = Checkpoint(epoch=epoch, sequence=sequence, end_offset=end_offset, stamp=tuple(stamp))
+        directory_stamp = tuple(stamp.pop()) if stamp and not isinstance(stamp[-1], int) else ()
+        checkpoint = Checkpoint(epoch=epoch, sequence=sequence, end_offset=end_offset, stamp=tuple(stamp), directory_stamp=directory_stamp)
     return checkpoint
 
 
 def append_checkpoint(disk: Disk, directory: str, checkpoint: Checkpoint) -> None:
     """Appends a checkpoint with the current stamp. If the disk rejects it, the file claims less and remains true."""
     with contextlib.suppress(DiskError), contextlib.closing(disk.open(checkpoint_path(directory), create=True)) as file:
-        data = encode_checkpoint(attrs.evolve(checkpoint, stamp=stamp_of_files(disk, directory)))
+        stamped = attrs.evolve(checkpoint, stamp=stamp_of_files(disk, directory), directory_stamp=stamp_of_directory(disk, directory))
+        data = encode_checkpoint(stamped)
         if file.size_bytes >= MAX_FILE_BYTES:
             file.truncate(0)  # The file keeps its inode, so a file that a restore puts in its place always has another one.
         file.append([data])

@@ -25,7 +25,7 @@ import attrs
 from raftkafka.base.disk import Disk
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.base.ids import NodeId
-from raftkafka.raft.checkpoint import Checkpoint, read_checkpoint, stamp_of_files
+from raftkafka.raft.checkpoint import INITIAL_VOTERS_FILE, Checkpoint, read_checkpoint, stamp_of_directory, stamp_of_files
 from raftkafka.raft.effects import Snapshot
 from raftkafka.raft.frames import decode_file
 from raftkafka.raft.recovery import RecoveredLog, SegmentFile, recover_log
@@ -33,7 +33,6 @@ from raftkafka.raft.voters import VoterSet, decode_voters
 
 VOTE_FILE = "vote"
 SNAPSHOT_FILE = "snapshot"
-INITIAL_VOTERS_FILE = "initial-voters"
 REJOINING_FILE = "rejoining"
 SET_ASIDE_PREFIX = "damaged-"
 """Release 0.5.0 renames the snapshot and all segments with this prefix when it finds damage."""
@@ -143,7 +142,11 @@ def _judge(disk: Disk, directory: str, log: RecoveredLog, checkpoint: Checkpoint
     if is_copy and required_end_offset <= log.end_offset:
         return Distrust(reason=COPY_REASON)
     reason = log.loss or vote_loss
-    return Distrust(reason=reason, required_end_offset=required_end_offset) if reason else None
+    if reason:
+        return Distrust(reason=reason, required_end_offset=required_end_offset)
+    # `cp` writes the backup of a checkpoint into the existing file, which keeps its inode.
+    is_directory_copy = checkpoint is not None and checkpoint.directory_stamp not in ((), stamp_of_directory(disk, directory))
+    return Distrust(reason=COPY_REASON) if is_directory_copy else None
 
 
 def _combined(recorded: Distrust | None, found: Distrust | None) -> Distrust | None:

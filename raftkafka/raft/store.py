@@ -31,10 +31,10 @@ import attrs
 
 from raftkafka.base.disk import Buffer, Disk, DiskFile, FileWrite, write_new_file
 from raftkafka.base.ids import NodeId
+from raftkafka.raft.checkpoint import INITIAL_VOTERS_FILE as INITIAL_VOTERS_FILE
 from raftkafka.raft.checkpoint import Checkpoint, append_checkpoint, checkpoint_path, encode_checkpoint
 from raftkafka.raft.effects import Snapshot
 from raftkafka.raft.frames import encode_file, encode_frame
-from raftkafka.raft.inspection import INITIAL_VOTERS_FILE as INITIAL_VOTERS_FILE
 from raftkafka.raft.inspection import (
     REJOINING_FILE,
     SET_ASIDE_PREFIX,

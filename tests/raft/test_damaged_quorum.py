@@ -13,6 +13,7 @@ from raftkafka.raft.checkpoint import Checkpoint, encode_checkpoint
 from raftkafka.raft.consent import RecoveryPlan, plan_recovery, recover
 from raftkafka.raft.frames import encode_file
 from raftkafka.raft.roles import Leader
+from raftkafka.raft.store import encode_initial_voters
 from raftkafka.simulation.disk import SimDisk
 from tests.raft.test_rejoining import LOG_DAMAGE, Cluster, drop_last_frame, last_segment, started
 
@@ -137,6 +138,23 @@ def test_copy_that_was_written_over_the_original_is_recognized() -> None:
     cluster.do("propose 1 a; deliver; kill 2")
     cluster.disk(2).overwrite_externally("meta.properties", 0, b"node.id=2")
     assert "metadata-log-copied" in cluster.do("start 2")
+
+
+@pytest.mark.parametrize("is_restored", [False, True])
+def test_backup_of_the_metadata_alone_is_recognized_although_the_checkpoint_keeps_its_inode(is_restored: bool) -> None:
+    cluster = started("cluster 3; elect 1")
+    disk = cluster.disk(2)
+    disk.replace_file("raft/initial-voters", encode_initial_voters({}))
+    cluster.do("propose 1 a; deliver")
+    backup = files_of(disk)
+    cluster.do("propose 1 b; deliver; kill 2")
+    if is_restored:
+        disk.shorten_externally(CHECKPOINT, len(backup.pop(CHECKPOINT)))
+        disk.delete("raft")
+        disk.make_dir("raft")
+        for path, data in backup.items():
+            disk.replace_file(path, data)
+    assert ("metadata-log-copied" in cluster.do("start 2")) is is_restored
 
 
 def test_copy_without_any_entry_does_not_start_as_an_empty_cluster() -> None:

@@ -36,6 +36,9 @@ class Logs(Protocol):
         Fails if the replica is not new and its log may be in a failed directory.
         """
 
+    def check_assignment(self, key: PartitionKey, assigned: DirectoryId) -> None:
+        """Distrusts a log that was found at startup, if the metadata assigns it to a directory that is not online."""
+
     def adopting(self, key: PartitionKey, topic: str) -> Generator[int, None, None]:
         """Opens the directory of a replica that is not new, if that directory has lost its topic id. It takes several steps."""
 

@@ -203,9 +203,10 @@ class Transitions:
         config = self._topic_config(image, topic)
         log = self._logs.get(key)
         high_watermark = 0
+        directory_id = registration.directory(replicas.node_id)
+        self._logs.check_assignment(key, directory_id)
         try:
             if log is None:
-                directory_id = registration.directory(replicas.node_id)
                 log = self._logs.create(key, topic, config, now_ms, directory_id=directory_id, is_new=is_new)
             else:
                 log.configure(config)

@@ -24,7 +24,7 @@ from functools import partial
 from raftkafka.base.disk import Disk, FileWrite, Persist, write_new_file
 from raftkafka.base.errors import ApiError, CorruptRecord, DiskError, ErrorCode
 from raftkafka.base.failures import Failures
-from raftkafka.base.ids import NO_DIRECTORY_ID, DirectoryId, PartitionKey, TopicPartition
+from raftkafka.base.ids import LOST_DIRECTORY_ID, NO_DIRECTORY_ID, DirectoryId, PartitionKey, TopicPartition
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import Rule
@@ -128,6 +128,8 @@ class LogManager:
         """The logs that need an examination, or whose holes have changed. The component that acts on that clears it."""
         self._without_topic_id: dict[TopicPartition, tuple[LogDirectory, str]] = {}
         """The directories that have records but no readable topic id. The metadata may show to which topic they belong."""
+        self._unchecked: dict[PartitionKey, None] = {}
+        """The logs that were found at startup, until `check_assignment` has compared them with the metadata."""
         self._withdrawing: dict[LogDirectory, None] = {}
         self._unsafe_hide_offline_logs = Rule.REPORT_OFFLINE_REPLICAS in settings.disabled_rules
         self._loading = False
@@ -288,7 +290,7 @@ class LogManager:
         if self._stopping:  # The clean shutdown marker would vouch for a log that the shutdown neither closes nor flushes.
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, STOPPING)
         if not is_new and self.verification.may_have_had(key, directory_id):
-            self.verification.recreating(key, topic)
+            self.verification.mark_incomplete(key, topic, reason="the log is missing, and starts empty")
             self.lost = True
         try:
             return self._create_anywhere(key, topic, config, now_ms, directory_id=directory_id, is_new=is_new)
@@ -317,6 +319,25 @@ class LogManager:
             if not is_new:
                 self.placement.mark_recreated(key)
             return log
+
+    def check_assignment(self, key: PartitionKey, assigned: DirectoryId) -> None:
+        """Distrusts a log that was found at startup, if the metadata assigns it to a directory that is not online.
+
+        That directory may have a newer log. If it may return, the replica is offline until then. Only the first call has an effect.
+        """
+        if key not in self._unchecked:
+            return
+        del self._unchecked[key]
+        log = self._logs[key]
+        if log.offline_reason is not None or assigned in (NO_DIRECTORY_ID, LOST_DIRECTORY_ID, *self.placement.online_ids()):
+            return
+        if all(directory.offline_reason is None for directory in self.placement.directories):
+            self.verification.mark_incomplete(key, log.topic, reason="the partition was assigned to a log directory that is gone")
+            self.lost = True
+        else:
+            log.offline_reason = "the partition is assigned to a log directory that has failed, so this log may be outdated"
+            self._emit(_offline_event(log, log.offline_reason))
+            self.placement.lost(key)
 
     def adopting(self, key: PartitionKey, topic: str) -> Generator[int, None, None]:
         """Opens the directory of a replica that is not new, if that directory has lost its topic id. It takes several steps."""
@@ -371,6 +392,7 @@ class LogManager:
             return None
         log = self._logs.pop(key, None)
         self.damaged.pop(key, None)
+        self._unchecked.pop(key, None)
         self.moves.forget(key)
         directory = self.placement.get(key)
         self.placement.remove(key)
@@ -564,6 +586,7 @@ class LogManager:
                 log = self._offline(each, error)
             self.verification.verify(directory, log, expected)
             self._add(directory, log)
+            self._unchecked[key] = None
             if log.offline_reason is not None and not self._unsafe_hide_offline_logs:
                 self.placement.lost(key)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.base.ids import NodeId, PartitionKey, TopicId
+from raftkafka.base.ids import DirectoryId, NodeId, PartitionKey, TopicId
 from raftkafka.broker.node import BrokerNode
 from raftkafka.metadata.topics import PartitionRegistration
 from raftkafka.protocol.messages.alter_replica_log_dirs import (
@@ -22,9 +22,10 @@ from raftkafka.protocol.messages.describe_topic_partitions import (
 )
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
 from raftkafka.protocol.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
+from raftkafka.storage.directories.meta_properties import MetaProperties, write_meta_properties
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import build_batch
-from tests.broker.one_node import OneNode
+from tests.broker.one_node import CLUSTER_ID, OneNode
 from tests.broker.records import record
 
 PARTITIONS = 6
@@ -128,6 +129,44 @@ def test_node_exits_when_the_last_directory_fails(node: Node) -> None:
         assert node.produce(node.partitions_in(directory)[0]) == ErrorCode.KAFKA_STORAGE_ERROR
     with pytest.raises(AssertionError, match="every log directory has failed"):
         node.produce(node.partitions_in("c")[0])
+
+
+def with_outdated_log(node: Node) -> int:
+    """Returns a partition in b, of which c has an older log, as it would after a failure of c and two reassignments."""
+    partition = node.partitions_in("c")[0]
+    assert node.produce(partition) == ErrorCode.NONE
+    older_files = {path: node.disk.read_file(path) for path in node.disk.files_in(node.log(partition).directory)}
+    assert node.move(partition, "b") == ErrorCode.NONE
+    node.run(1_000)
+    assert node.produce(partition) == ErrorCode.NONE
+    node.disk.make_dir(f"c/orders-{partition}")
+    for path, data in older_files.items():
+        node.disk.replace_file(path, data)
+    return partition
+
+
+def test_older_log_does_not_replace_the_one_in_a_failed_directory(node: Node) -> None:
+    partition = with_outdated_log(node)
+    node.disk.failing = ("b",)
+    for _ in range(2):
+        node.restart()
+        node.run(3_000)
+        assert node.registration(partition).leader == -1
+    node.disk.failing = ()
+    node.restart()
+    node.run(3_000)
+    assert node.produce(partition) == ErrorCode.NONE
+    assert node.log(partition).log_end_offset == 3
+
+
+def test_older_log_is_incomplete_if_the_assigned_directory_was_replaced(node: Node) -> None:
+    partition = with_outdated_log(node)
+    node.disk.delete("b")
+    write_meta_properties(node.disk, "b", MetaProperties(node_id=NodeId(1), directory_id=DirectoryId(b"x" * 16), cluster_id=CLUSTER_ID))
+    node.restart()
+    node.run(3_000)
+    assert any(event.kind == "log-incomplete" and "assigned" in str(event) for event in node.observed)
+    assert node.produce(partition) == ErrorCode.NONE
 
 
 def test_new_topics_avoid_failed_directories(node: Node) -> None:

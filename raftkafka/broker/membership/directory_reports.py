@@ -2,7 +2,8 @@
 
 Invariants
 - The broker reports the difference between its directories and the metadata, and repeats the report until there is no difference.
-- A replica whose log is offline is reported in `LOST_DIRECTORY_ID`, as if its own directory had failed.
+- A replica whose log is offline is reported in `LOST_DIRECTORY_ID`, as if its own directory had failed. That is needless if the
+  metadata assigns it to a directory that is not online.
 - A broker with one directory reports only such replicas, and those of partitions for which the metadata already names directories.
 - A broker that cannot report a failed directory within `log.dir.failure.timeout.ms` exits, because the cluster still relies on the replicas
   in that directory.
@@ -17,7 +18,7 @@ from collections.abc import Callable, Iterable
 import attrs
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.base.ids import NO_DIRECTORY_ID, DirectoryId, NodeId, PartitionKey
+from raftkafka.base.ids import LOST_DIRECTORY_ID, NO_DIRECTORY_ID, DirectoryId, NodeId, PartitionKey
 from raftkafka.base.never import NEVER_MS
 from raftkafka.broker.membership.lifecycle import BrokerLifecycle
 from raftkafka.broker.quorum.control_frames import ControlReply
@@ -85,7 +86,7 @@ class DirectoryReports:
         broker = self._registration()
         if broker is None:
             return
-        replicas = self._differences()
+        replicas = self._differences(broker)
         cordoned = self._logs.placement.cordoned()
         if not replicas and cordoned == broker.cordoned:
             return
@@ -109,16 +110,22 @@ class DirectoryReports:
     def _has_unreported_failures(self) -> bool:
         return bool(unreported_failures(self._logs.placement, self._registration()))
 
-    def _differences(self) -> tuple[AssignedReplica, ...]:
+    def _differences(self, broker: BrokerRegistration) -> tuple[AssignedReplica, ...]:
         image = self._image()
         found: list[AssignedReplica] = []
         while self._to_compare and len(found) < MAX_REPLICAS_PER_REQUEST:
             key = next(iter(self._to_compare))
             del self._to_compare[key]
-            partition, directory = image.partition(key), self._logs.placement.assignment(key)
-            if partition is None or directory == NO_DIRECTORY_ID or self._node_id not in partition.replicas:
+            partition = image.partition(key)
+            if partition is None or self._node_id not in partition.replicas:
                 continue
-            if partition.directory(self._node_id) == directory:
+            assigned = partition.directory(self._node_id)
+            self._logs.check_assignment(key, assigned)
+            directory = self._logs.placement.assignment(key)
+            is_known_offline = directory == LOST_DIRECTORY_ID and not broker.has_online(assigned)
+            if directory == NO_DIRECTORY_ID or is_known_offline:  # The metadata must not forget which directory has the log.
+                continue
+            if assigned == directory:
                 self._logs.placement.mark_reported(key)
             else:
                 log = self._logs.get(key)

@@ -153,8 +153,7 @@ class LogVerification:
             log.knows_files = False
             return
         if (reason := self._why_incomplete(directory, log, expected)) is not None:
-            self.incomplete[log.key] = None
-            self._observe(observed("log-incomplete", topic=log.topic, partition=log.partition, reason=reason))
+            self.mark_incomplete(log.key, log.topic, reason=reason)
         has_grown = expected.knows_end and log.log_end_offset > expected.bounds.end_offset
         if has_grown or reason is not None or self.is_copy:
             log.damage.is_unconfirmed = log.bounds.end_offset > 0  # An empty log that has lost its records may get its files back.
@@ -191,10 +190,10 @@ class LogVerification:
         """Returns whether the previous process had the log of a partition. The offset checkpoints cannot show that, without topic ids."""
         return bool(self._previous_rows(key))
 
-    def recreating(self, key: PartitionKey, topic: str) -> None:
-        """Records that a replica which may have had records starts with an empty log."""
+    def mark_incomplete(self, key: PartitionKey, topic: str, *, reason: str) -> None:
+        """Records that a replica may lack records that it had."""
         self.incomplete[key] = None
-        self._observe(observed("log-incomplete", topic=topic, partition=key.partition, reason="the log is missing, and starts empty"))
+        self._observe(observed("log-incomplete", topic=topic, partition=key.partition, reason=reason))
 
     def bounds_of_missing(self, key: PartitionKey) -> LogBounds:
         """Returns the offsets that the previous process recorded for a log that is now in no directory. They are 0 if unknown."""

@@ -8,10 +8,10 @@ Invariants
 - The bounds never claim more than the log's files hold. They are raised after a write, and lowered before records are removed.
 - The bounds are current only during the host boot that the file names, or together with a clean shutdown marker.
 
-Format: rows of eleven 64-bit words in the host's byte order. The first row holds `FORMAT`, a hash of the boot id, whether the file
-lists all logs, and a checksum of the other rows. Each of those holds a topic id (two words), a partition, a `LogState` and the `LogBounds`.
-The rows of releases 0.5.0 and 0.6.0 have only the first four and five of the bounds. A file in another format, or with a wrong checksum,
-counts as missing.
+Format: rows of twelve 64-bit words in the host's byte order. The first row holds `FORMAT`, a hash of the boot id, whether the file
+lists all logs, and a checksum of the other rows. Each of those holds a topic id (two words), a partition, a `LogState`, the `LogBounds`
+and the complement of `min_start_offset`. The rows of format 4 lack that complement, and those of releases 0.5.0 and 0.6.0 have only the
+first four and five of the bounds. A file in another format, or with a wrong checksum, counts as missing.
 
 Only a graceful shutdown writes the checksum, because each append would have to update it. Otherwise it is 0, and damage to the file can
 make an intact log look incomplete.
@@ -36,20 +36,21 @@ BOUNDS_FILE = "log-bounds"
 _UNFINISHED_SUFFIX = ".new"
 UNFINISHED_BOUNDS_FILE = BOUNDS_FILE + _UNFINISHED_SUFFIX
 """The file while it is being written. If it exists alone, the previous process could not record its bounds."""
-FORMAT = int.from_bytes(b"bounds\x00\x04")
+FORMAT = int.from_bytes(b"bounds\x00\x05")
 MIN_ROWS = 16
 UNKNOWN_OFFSET = 1 << 63
 CHECKSUM_START, CHECKSUM_END = 24, 32
 """The byte range of the checksum in the file."""
 
-_ROW = struct.Struct("=11Q")
+_ROW = struct.Struct("=12Q")
 _ROW_OF_FORMAT = {
     FORMAT: _ROW,
+    int.from_bytes(b"bounds\x00\x04"): struct.Struct("=11Q"),
     int.from_bytes(b"bounds\x00\x02"): struct.Struct("=9Q8x"),
     int.from_bytes(b"bounds\x00\x01"): struct.Struct("=8Q"),
 }
 _TOPIC_ID = struct.Struct("=2Q")
-_WORDS_PER_ROW = 11
+_WORDS_PER_ROW = 12
 _LISTS_ALL_LOGS_WORD = 2
 _STATE_WORD = 3
 _START_OFFSET_WORD = 4
@@ -59,6 +60,7 @@ _SEALED_BYTES_WORD = 7
 _INDEX_CHECKSUM_WORD = 8
 _FIRST_FILE_OFFSET_WORD = 9
 _LAST_EPOCH_WORD = 10
+_START_COMPLEMENT_WORD = 11
 
 
 class LogState(enum.IntEnum):
@@ -104,6 +106,8 @@ class RecordedLog(NamedTuple):
 
     state: LogState
     bounds: LogBounds
+    is_start_confirmed: bool = False
+    """Whether a checksum or the complement shows that `min_start_offset` is not corrupt. A reader sets it, and a writer ignores it."""
 
 
 @attrs.frozen(kw_only=True)
@@ -114,7 +118,6 @@ class RecordedLogs:
     is_from_this_boot: bool
     lists_all_logs: bool
     """Whether a partition without a row has never had a log on this broker."""
-    has_checksum: bool
 
 
 class BoundsRow:
@@ -135,6 +138,7 @@ class BoundsRow:
         self.words[first + _SEALED_BYTES_WORD] = 0
         self.words[first + _INDEX_CHECKSUM_WORD] = 0
         self.words[first + _START_OFFSET_WORD] = bounds.min_start_offset
+        self.words[first + _START_COMPLEMENT_WORD] = _complement(bounds.min_start_offset)
         self.words[first + _END_OFFSET_WORD] = bounds.end_offset
         self.words[first + _LAST_EPOCH_WORD] = bounds.last_epoch
         self.words[first + _SEALED_END_OFFSET_WORD] = bounds.sealed_end_offset
@@ -196,9 +200,11 @@ class BoundsFile:
 
 def encode_bounds(disk: Disk, logs: Mapping[PartitionKey, RecordedLog], *, lists_all_logs: bool, is_final: bool) -> bytes:
     """Returns the content of a file for the current boot. A final file has a checksum, so its rows must not change."""
-    rows = b"".join(_ROW.pack(*_key_words(key), recorded.state, *recorded.bounds) for key, recorded in logs.items())
+    rows = b"".join(
+        _ROW.pack(*_key_words(key), state, *bounds, _complement(bounds.min_start_offset)) for key, (state, bounds, _) in logs.items()
+    )
     checksum = xxhash.xxh3_64_intdigest(rows) if is_final else 0
-    return _ROW.pack(FORMAT, _boot_hash(disk), lists_all_logs, checksum, *LogBounds()) + rows
+    return _ROW.pack(FORMAT, _boot_hash(disk), lists_all_logs, checksum, *LogBounds(), 0) + rows
 
 
 def read_bounds(disk: Disk, path: str) -> RecordedLogs | None:
@@ -212,17 +218,24 @@ def read_bounds(disk: Disk, path: str) -> RecordedLogs | None:
     if checksum and checksum != xxhash.xxh3_64_intdigest(data[row.size :]):
         return None
     logs = {}
-    for id_high, id_low, partition, state, *bounds in rows[1:]:
+    for words in rows[1:]:
+        id_high, id_low, partition, state = words[:_START_OFFSET_WORD]
         if LogState.UNUSED < state <= LogState.INCOMPLETE_AND_NEEDS_SCAN:
             key = PartitionKey(TopicId(_TOPIC_ID.pack(id_high, id_low)), partition)
-            logs[key] = RecordedLog(LogState(state), LogBounds(*bounds))
+            bounds = LogBounds(*words[_START_OFFSET_WORD:_START_COMPLEMENT_WORD])
+            is_start_confirmed = checksum != 0 or _complement(bounds.min_start_offset) in words[_START_COMPLEMENT_WORD:]
+            logs[key] = RecordedLog(LogState(state), bounds, is_start_confirmed)
     is_from_this_boot = bool(disk.boot_id) and boot_hash == _boot_hash(disk)
-    return RecordedLogs(logs=logs, is_from_this_boot=is_from_this_boot, lists_all_logs=lists_all_logs == 1, has_checksum=checksum != 0)
+    return RecordedLogs(logs=logs, is_from_this_boot=is_from_this_boot, lists_all_logs=lists_all_logs == 1)
 
 
 def stored_checksum(data: bytes) -> int:
     """Returns the checksum in the first row of a file. It identifies the file of one graceful shutdown, and is 0 in any other."""
     return int.from_bytes(data[CHECKSUM_START:CHECKSUM_END], sys.byteorder)
+
+
+def _complement(offset: int) -> int:
+    return ~offset % (1 << 64)
 
 
 def _key_words(key: PartitionKey) -> tuple[int, ...]:

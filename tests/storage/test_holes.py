@@ -137,12 +137,25 @@ def test_hole_ends_when_the_file_is_restored(how: str, damage: str) -> None:
 def test_mark_of_an_earlier_release_does_not_outlive_the_damage(state: int, format_name: bytes, word_count: int) -> None:
     world = filled()
     stop(world, "stopped")
-    header, row = struct.iter_unpack("=11Q", world.disk.read_file(f"data/{BOUNDS_FILE}"))
+    header, row = struct.iter_unpack("=12Q", world.disk.read_file(f"data/{BOUNDS_FILE}"))
     words = (int.from_bytes(format_name), *header[1:3], *[0] * (word_count - 3), *row[:3], state, *row[4:word_count])
     world.disk.replace_file(f"data/{BOUNDS_FILE}", struct.pack(f"={len(words)}Q", *words))
     world.restart()
     assert "log-rescanned" in [event.kind for event in world.observed]
     assert (world.log.offline_reason, world.log.damage.holes, world.values()) == (None, (), VALUES)
+
+
+def test_bounds_in_format_4_still_prove_a_log_complete() -> None:
+    world = filled()
+    stop(world, "killed")
+    path = f"data/{BOUNDS_FILE}"
+    (_, *header), *rows = (words[:11] for words in struct.iter_unpack("=12Q", world.disk.read_file(path)))
+    data = b"".join(struct.pack("=11Q", *words) for words in [(int.from_bytes(b"bounds\x00\x04"), *header), *rows])
+    world.disk.shorten_externally(path, len(data))
+    world.disk.overwrite_externally(path, 0, data)
+    world.restart()
+    assert not {"log-rescanned", "log-incomplete"} & {event.kind for event in world.observed}
+    assert world.values() == VALUES
 
 
 @pytest.mark.parametrize("is_committed", [False, True])

@@ -153,6 +153,14 @@ def test_no_missing_file_of_the_log_directory_brings_deleted_records_back(is_cle
         assert world.log.log_start_offset == 9, name
 
 
+def test_kill_before_the_next_checkpoint_does_not_undo_a_deletion() -> None:
+    world = filled()
+    world.flush()
+    world.log.advance_log_start(9)
+    world.restart()
+    assert world.log.log_start_offset == 9
+
+
 def test_batch_from_before_the_restart_is_verified_when_it_is_read() -> None:
     world = filled()
     world.flush()

@@ -136,6 +136,8 @@ def test_records_whose_deletion_a_kill_has_undone_get_their_epochs_back(world: L
     world.flush()
     world.log.advance_log_start(30)
     fill(world, epoch=3)
+    row = world.log.bounds_row
+    row.words[row.last_epoch_index + 1] = 0  # The kill came between the stores of the new offset and of its complement.
     world.restart()
     assert world.log.log_start_offset == 0
     assert world.log.epochs.entries == epochs

@@ -31,9 +31,9 @@ _CONTROL_FLAG = 0x20
 _CONTROL_TYPE_POSITION = HEADER.size + 8
 """The position of the lower byte of a marker's type. Five fields of one byte and the key's version precede the type."""
 _ABORTED_TRANSACTION = struct.Struct(">hqqqq")
-_BOUNDS_HEADER = struct.Struct("=Q16xQ56x")
+_BOUNDS_HEADER = struct.Struct("=Q16xQ64x")
 """The format and the checksum in the first row of `log-bounds`."""
-_BOUNDS_FORMAT = int.from_bytes(b"bounds\x00\x04")
+_BOUNDS_FORMAT = int.from_bytes(b"bounds\x00\x05")
 _PARTITION_METADATA = re.compile(rb"version: 0\ntopic_id: ([\w+/-]{22})\n?")
 
 BatchId = tuple[int, int]

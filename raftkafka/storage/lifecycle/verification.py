@@ -100,7 +100,7 @@ class LogVerification:
     def correct_log_start_offset(self, directory: LogDirectory, key: PartitionKey, place: TopicPartition) -> None:
         """Corrects a checkpointed log start offset by the recorded one. A corrupt checkpoint would delete records, or bring them back.
 
-        A higher offset deletes records on every replica, so it replaces a readable checkpoint only if a checksum covers it.
+        A higher offset deletes records on every replica, so it replaces a readable checkpoint only if it cannot be corrupt itself.
         """
         former = self._moved_by_operator_from(directory, key, place)
         if former is not None:
@@ -109,8 +109,8 @@ class LogVerification:
         if bounds is None:
             return
         knows_deletions = bounds.first_file_offset != UNKNOWN_OFFSET
-        has_checksum = directory in self._previous and self._previous[directory].has_checksum
-        is_more_reliable = (directory.clean and has_checksum) or directory.has_lost(LOG_START_OFFSET_FILE)
+        is_confirmed = self.was_open(directory, key) and self._previous[directory].logs[key].is_start_confirmed
+        is_more_reliable = is_confirmed or directory.has_lost(LOG_START_OFFSET_FILE)
         if bounds.min_start_offset < directory.log_start_offsets.get(place, 0) or (knows_deletions and is_more_reliable):
             directory.log_start_offsets[place] = bounds.min_start_offset
 

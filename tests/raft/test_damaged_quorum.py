@@ -297,11 +297,17 @@ def test_voter_counts_again_when_its_files_are_put_back(damage: str, count: int)
     cluster.do(f"kill {everyone(count)}")
     disk = cluster.disk(1)
     original = files_of(disk)
-    LOG_DAMAGE.get(damage, lambda disk: disk.remove_externally("raft/vote"))(disk)
-    changed = {path: data for path, data in original.items() if disk.stored_bytes(path) != data}
-    cluster.do("start 1; live 3000; kill 1")
-    for path, data in changed.items():
-        disk.replace_file(path, data)
+    if damage == "directory removed":  # A copy of the whole directory may be a backup, so only the original counts.
+        disk.rename("raft", "parked")
+        cluster.do("start 1; live 3000; kill 1")
+        disk.delete("raft")
+        disk.rename("parked", "raft")
+    else:
+        LOG_DAMAGE.get(damage, lambda disk: disk.remove_externally("raft/vote"))(disk)
+        changed = {path: data for path, data in original.items() if disk.stored_bytes(path) != data}
+        cluster.do("start 1; live 3000; kill 1")
+        for path, data in changed.items():
+            disk.replace_file(path, data)
 
     cluster.do(f"start {everyone(min(count, 2))}; live 5000")
     assert values(cluster) == [["a", "b"]] * min(count, 2)

@@ -188,6 +188,10 @@ def test_marker_of_the_new_leader_reuses_an_offset_whose_loss_no_node_could_noti
     run_seed(698313114)
 
 
+def test_deletion_among_restored_records_ends_the_protection_of_the_others() -> None:
+    run_seed(698313293)
+
+
 def test_seed_repeats_its_run() -> None:
     first: list[str] = []
     second: list[str] = []

@@ -86,7 +86,7 @@ class CaseCluster:
         self.deleted_below = 0
         """The highest offset of a DeleteRecords request."""
         self.may_expire_again = False
-        """Whether a replica has lost its file `restored-segments`. It then looks like a follower that has missed the deletion."""
+        """Whether damage or a deletion has taken a replica's file `restored-segments`. It then follows a leader's earlier deletion."""
         self._assigned: Collection[int] = case.node_ids
         """The replicas before the damage. A node that was down when a reassignment removed it has only a stray log."""
 
@@ -198,6 +198,7 @@ class CaseCluster:
         self.say(f"    below offset {end_offset}")
         self.deleted_below = max(self.deleted_below, end_offset)
         self.ledger.deleted(end_offset)
+        self.may_expire_again |= any(log.is_restored and log.start_offset < end_offset for log in self.replicas.read(TOPIC).values())
         is_healthy = len(self.wire.running()) == self.case.node_count and not self.admin.problem()
         if self.admin.delete_records(end_offset) and is_healthy:
             self.runtime.sleep(LOG_START_CHECKPOINT_WAIT_MS)

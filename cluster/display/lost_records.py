@@ -100,6 +100,8 @@ def _loss_of_damage(partition: PartitionView, view: ClusterView, logs: Logs) -> 
                 loss += f" The leader also lacks {older}, whose records move to a stray log on node {node_id}."
             else:
                 loss += f" The leader also lacks {older}, whose records stay on node {node_id} unless the topic is compacted."
+        if node_id != partition.leader_id and node_id in partition.isr:  # The request names no leader.
+            loss += f" If node {node_id} leads by then, consumers skip {_ranges(log.holes)} instead."
     return loss
 
 
@@ -189,6 +191,13 @@ def _loss(partition: PartitionView, view: ClusterView, logs: Logs) -> str:
         )
     if first_offsets := _open_transactions(partition, view, logs):
         elected += f" Transactions would be open from {_noun(len(first_offsets))} {listed(list(map(str, first_offsets)))}."
+    for node_id, report in reports.items():
+        if report.start_offset < report.end_offset < reports[winner].start_offset:
+            older = _ranges([UnreadableOffsets(start_offset=report.start_offset, end_offset=report.end_offset)])
+            elected += (
+                f" Node {node_id} would give up {older}, because node {winner} starts later. "
+                f"Those records move to a stray log, unless node {winner} has deleted them."
+            )
     if awaits_consent(partition, view, logs):
         lost = lost_offsets(reports, winner)
         bound = "at most " if lost.start < end_offset else ""

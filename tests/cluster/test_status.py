@@ -142,6 +142,29 @@ def test_status_doubts_the_end_of_a_log_that_has_lost_a_leader_epoch(layout: Clu
     assert "may be uncommitted" in unclean_election_report(layout, view, {offline.key: {1: log}}, everything=False)
 
 
+def test_loss_of_an_election_includes_a_log_that_ends_before_the_elected_one_starts(layout: ClusterLayout) -> None:
+    offline = attrs.evolve(partition("orders", 0, ()), replicas=(1, 2, 3), elr=(3,))
+    view = attrs.evolve(HEALTHY.kill(3).settled(), partitions=(offline,)).snapshot().view
+
+    def report(end_offset: int) -> str:
+        logs = {1: NotableLog(start_offset=60, end_offset=69, last_epoch=1), 2: NotableLog(end_offset=end_offset, last_epoch=0)}
+        return unclean_election_report(layout, view, {offline.key: logs}, everything=False)
+
+    assert "Node 2 would give up the offsets 0 to 44" in report(45)
+    assert "would give up" not in report(65)
+
+
+def test_status_names_the_loss_if_another_damaged_replica_leads_by_the_time_of_the_election(layout: ClusterLayout) -> None:
+    damaged = attrs.evolve(partition("orders", 0, (1, 2)), replicas=(1, 2))
+    view = attrs.evolve(HEALTHY, partitions=(damaged,)).snapshot().view
+    logs = {
+        node_id: NotableLog(end_offset=50, holes=[UnreadableOffsets(start_offset=start_offset, end_offset=start_offset + 10)])
+        for node_id, start_offset in ((1, 10), (2, 30))
+    }
+    output = unclean_election_report(layout, view, {damaged.key: logs}, everything=False)
+    assert "the offsets 10 to 19, which consumers then skip. If node 2 leads by then, consumers skip the offsets 30 to 39 instead." in output
+
+
 def test_full_status_lists_every_hole() -> None:
     damaged = attrs.evolve(partition("orders", 0, (1,)), replicas=(1,))
     view = attrs.evolve(HEALTHY, partitions=(damaged,)).snapshot().view

@@ -209,6 +209,8 @@ class ProcessMemory:
     """The incarnation id that the process sends in its broker registration."""
     incomplete_partitions: dict[PartitionKey, None] = attrs.field(factory=dict)
     """The partitions in which the process may have lost records and has not yet caught up."""
+    final_views: dict[PartitionKey, ReplicaView | None] = attrs.field(factory=dict)
+    """The replicas as they were when the process exited. A leader may still act on a fetch that the process had sent."""
     started_with_loss: bool = attrs.field(init=False)
     started_cleanly: bool = False
     """Whether no process has had its logs ready between the last graceful shutdown and the start of this one."""

@@ -122,7 +122,7 @@ class ReplicaChecker:
     def ended(self) -> None:
         """Discards the replicas' views after the process has exited. Their logs remain on disk."""
         for replica in self._seen.values():
-            replica.memory.views.pop(self._node_id, None)
+            self._process.final_views[replica.memory.key] = replica.memory.views.pop(self._node_id, None)
 
     def lost_bytes(self) -> None:
         """Rereads and checks the logs of an exited process after its disk has lost data."""
@@ -299,6 +299,6 @@ class ReplicaChecker:
     def _note_complete_followers(self, memory: PartitionMemory) -> None:
         """Records which followers of a new leader have already caught up. If the log is empty, their fetches change nothing observable."""
         for node_id, process in self._memory.processes.items():
-            other = memory.views.get(node_id)
+            other = memory.views.get(node_id) or process.final_views.get(memory.key)
             if memory.key in process.incomplete_partitions and other is not None and memory.has_caught_up(other):
                 del process.incomplete_partitions[memory.key]

@@ -162,7 +162,9 @@ def test_status_names_the_loss_if_another_damaged_replica_leads_by_the_time_of_t
         for node_id, start_offset in ((1, 10), (2, 30))
     }
     output = unclean_election_report(layout, view, {damaged.key: logs}, everything=False)
-    assert "the offsets 10 to 19, which consumers then skip. If node 2 leads by then, consumers skip the offsets 30 to 39 instead." in output
+    assert (
+        "the offsets 10 to 19, which consumers then skip. If node 2 leads by then, consumers skip the offsets 30 to 39 instead." in output
+    )
 
 
 def test_full_status_lists_every_hole() -> None:

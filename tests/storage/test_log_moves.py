@@ -13,6 +13,7 @@ from raftkafka.base.errors import ApiError, DiskError
 from raftkafka.base.ids import DirectoryId, NodeId, PartitionKey, TopicId, TopicPartition
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.simulation.disk import SimDisk
+from raftkafka.simulation.disk_cases.simulated_files import SimulatedFiles
 from raftkafka.storage.directories.meta_properties import MetaProperties, write_meta_properties
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.partition_log import PartitionLog
@@ -276,6 +277,47 @@ def test_log_that_an_operator_has_moved_keeps_its_start(is_restored: bool) -> No
         world.disk.replace_file(f"{target}/{0:020}.log", first_segment)
     world.start()
     assert (world.log.log_start_offset, world.log.damage.is_restored) == (0 if is_restored else 3, is_restored)
+
+
+@pytest.mark.parametrize("damage", ["directory removed", "generation removed", "none"])
+def test_outdated_log_in_a_returning_directory_is_incomplete(damage: str) -> None:
+    world = World(2)
+    world.append()
+    world.manager.verification.reported()
+    former = world.where
+    paths = (*world.disk.files_in(world.log.directory), f"{former}/log-bounds")
+    former_files = {path: world.disk.read_file(path) for path in paths}
+    world.manager.move(PLACE, "b" if former == "a" else "a")
+    finish_move(world)
+    world.append()
+    current = world.log.directory
+    world.disk.kill()
+    world.disk.make_dir(f"{former}/events-0")
+    for path, data in former_files.items():
+        SimulatedFiles(world.disk).write(path, data)
+    if damage == "directory removed":
+        world.disk.delete(current)
+    elif damage == "generation removed":
+        world.disk.delete(f"{current}/generation")
+    world.start()
+    assert (KEY in world.manager.verification.incomplete) is (world.found() != world.values)
+    assert damage != "none" or world.found() == world.values
+
+
+def test_missing_log_that_the_metadata_assigns_to_a_directory_is_incomplete() -> None:
+    """The log has moved to a disk that is gone, and the controller had not learned of that move."""
+    world = World(2)
+    world.append()
+    world.manager.verification.reported()
+    source = world.manager.placement.of(KEY)
+    target = "b" if source.path == "a" else "a"
+    world.manager.move(PLACE, target)
+    finish_move(world)
+    world.disk.kill()
+    manager = LogManager(disk=world.disk, log_dirs=[source.path])
+    manager.load(0)
+    manager.create(KEY, "events", CONFIG, 0, directory_id=source.directory_id, is_new=False)
+    assert KEY in manager.verification.incomplete
 
 
 def test_move_keeps_the_producer_state() -> None:

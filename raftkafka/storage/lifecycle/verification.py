@@ -45,6 +45,7 @@ from raftkafka.storage.checkpoints import HIGH_WATERMARK_FILE, LOG_START_OFFSET_
 from raftkafka.storage.directories.log_directory import LogDirectory
 from raftkafka.storage.directories.placement import LogPlacement
 from raftkafka.storage.partition_log import PartitionLog
+from raftkafka.storage.record_batch import NO_EPOCH
 from raftkafka.storage.recovery.consistency import Expectation
 
 _INCOMPLETE_STATES = (LogState.INCOMPLETE, LogState.INCOMPLETE_AND_NEEDS_SCAN)
@@ -181,10 +182,11 @@ class LogVerification:
     def may_have_had(self, key: PartitionKey, assigned: DirectoryId = NO_DIRECTORY_ID) -> bool:
         """Returns whether a replica that is not new, but has no log, may have had records.
 
-        The metadata has `assigned` it to a log directory. If that directory is gone, so is the file that listed the log.
+        If the metadata has `assigned` it to a log directory, it had a log. The file that listed that log is gone together with that
+        directory, or with another one to which the log has moved since.
         """
-        is_directory_gone = assigned != NO_DIRECTORY_ID and assigned not in self._placement.online_ids()
-        return self._is_enabled and (key in self.incomplete or not self._lists_all_logs or is_directory_gone)
+        is_row_gone = assigned != NO_DIRECTORY_ID and not (assigned in self._placement.online_ids() and self.has_had(key))
+        return self._is_enabled and (key in self.incomplete or not self._lists_all_logs or is_row_gone)
 
     def has_had(self, key: PartitionKey) -> bool:
         """Returns whether the previous process had the log of a partition. The offset checkpoints cannot show that, without topic ids."""
@@ -250,6 +252,11 @@ class LogVerification:
         if expected.knows_end and 0 <= log.last_record_epoch < expected.bounds.last_epoch:
             log.damage.expect_end(expected.bounds)
             return f"the log ends in leader epoch {log.last_record_epoch} instead of {expected.bounds.last_epoch}"
+        for other in self._previous:  # A directory that had failed still lists the log that another one has replaced since.
+            epoch, end_offset = self.recorded_end(other, log.key)
+            if other is not directory and _ends_before(log, epoch=epoch, end_offset=end_offset):
+                log.damage.expect_end(LogBounds(end_offset=end_offset, last_epoch=epoch))
+                return f"the log ends at offset {log.log_end_offset}, but a later one in {other.path} has ended at {end_offset}"
         aborts = log.segments.active.transaction_index.entries
         if aborts and aborts[-1].last_offset >= log.log_end_offset:
             log.damage.expect_end(LogBounds(end_offset=aborts[-1].last_offset + 1, last_epoch=max(log.last_record_epoch, 0)))
@@ -336,6 +343,13 @@ def _has_newer_epoch_at_end(log: PartitionLog, expected: Expectation) -> bool:
     knows_epoch = recorded.last_epoch > 0 or recorded.first_file_offset != UNKNOWN_OFFSET  # Earlier releases recorded neither.
     had_records = recorded.start_offset < recorded.end_offset
     return knows_epoch and had_records and log.epochs.epoch_at(recorded.end_offset - 1) > recorded.last_epoch
+
+
+def _ends_before(log: PartitionLog, *, epoch: int, end_offset: int) -> bool:
+    """Returns whether a log ends before another one. The offsets decide unless both are known to end in different leader epochs."""
+    if epoch > 0 and log.last_record_epoch not in (NO_EPOCH, epoch):
+        return log.last_record_epoch < epoch
+    return log.log_end_offset < end_offset
 
 
 def _may_vanish(previous: RecordedLogs, key: PartitionKey) -> bool:

@@ -180,8 +180,13 @@ class QuorumController:
 
     # --- leadership of the metadata quorum
 
-    def gained_leadership(self, epoch: int, image: MetadataImage, now_ms: int, predecessor: tuple[NodeId, int] | None = None) -> None:
-        """Activates the controller for `epoch`. `image` includes all earlier commits. See `BrokerSessions.begin` for `predecessor`."""
+    def gained_leadership(
+        self, epoch: int, image: MetadataImage, now_ms: int, predecessor: tuple[NodeId, int] | None = None, *, may_be_outdated: bool = False
+    ) -> None:
+        """Activates the controller for `epoch`. `image` includes all earlier commits, unless it `may_be_outdated`.
+
+        See `BrokerSessions.begin` for `predecessor`.
+        """
         self._active = True
         self._epoch = epoch
         self._pending = self._committed = image
@@ -190,6 +195,8 @@ class QuorumController:
         self._load_reports.begin(now_ms)
         self._balancer.begin(image, now_ms)
         self._observed.append(observed("controller-active", node=self._node_id, epoch=epoch, offset=image.offset))
+        if may_be_outdated:  # This must be the first decision. Raft tells no later controller once there is one.
+            self.distrust_metadata(now_ms)
         if not image.features:
             self._append_decision(_bootstrap(self._settings, self._initial_records), now_ms)
         if self._pending.scram.users:
@@ -200,7 +207,7 @@ class QuorumController:
                 self.broker_lost(node_id, incarnation_id, now_ms)
 
     def distrust_metadata(self, now_ms: int) -> None:
-        """Handles an election after which the metadata may be outdated. Call it before the controller handles a request."""
+        """Handles an election after which the metadata may be outdated."""
         self._append_decision(decide_outdated_metadata(self._pending, self._settings, self._rng), now_ms)
 
     def predecessor_unreachable(self, node_id: NodeId, now_ms: int) -> None:

@@ -81,7 +81,10 @@ class LeadershipGained:
     predecessor_is_unreachable: bool = False
     """Whether every voter that elected this leader has lost its connections to the predecessor."""
     may_lack_entries: bool = False
-    """Whether a majority of the voters was rejoining. They may all have forgotten a committed entry, for example as restored backups."""
+    """Whether a majority of the voters was rejoining. They may all have forgotten a committed entry, for example as restored backups.
+
+    Each later leader gets this too, until the application has appended an entry.
+    """
 
 
 @attrs.frozen

@@ -166,7 +166,8 @@ def become_leader(state: RaftState, now_ms: int, *, is_unanimous: bool = False) 
     if state.is_rejoining:
         rejoining.end(state, voted_for=state.node_id)
     is_unreachable = state.role.leader_is_unreachable and leader_is_unreachable(state)
-    gained = LeadershipGained(state.epoch, state.log.end_offset, predecessor(state), is_unreachable, rejoining_count >= state.majority)
+    may_lack_entries = rejoining_count >= state.majority or rejoining.ends_with_doubt(state.log)
+    gained = LeadershipGained(state.epoch, state.log.end_offset, predecessor(state), is_unreachable, may_lack_entries)
     state.failed_rounds = state.votes_without_leader = 0
     state.role = new_leader(state, now_ms, election_ms=now_ms - state.role.started_ms)
     state.role.is_unanimous = is_unanimous
@@ -174,7 +175,7 @@ def become_leader(state: RaftState, now_ms: int, *, is_unanimous: bool = False) 
     state.observe("became-leader", epoch=state.epoch, start_offset=state.log.end_offset)
     state.set_leader(state.node_id)
     state.emit(gained)
-    append_batch(state, [b""], EntryKind.LEADER_CHANGE)
+    append_batch(state, [rejoining.DOUBT if may_lack_entries else b""], EntryKind.LEADER_CHANGE)
     if state.history.is_dynamic and state.history.last_change < 0 and state.log.start_offset == 0:
         # Copy the initial voter set into the log, because nodes that join later do not have the initial-voters file.
         append_batch(state, [encode_voters(state.voters)], EntryKind.VOTERS)

@@ -25,11 +25,14 @@ from __future__ import annotations
 
 from raftkafka.base.ids import NodeId
 from raftkafka.raft.effects import EndRejoining
-from raftkafka.raft.messages import NOT_REJOINING
+from raftkafka.raft.log import RaftLog
+from raftkafka.raft.messages import NOT_REJOINING, EntryKind
 from raftkafka.raft.roles import Leader, Rejoin, Replica
 from raftkafka.raft.state import RaftState
 
 REJOIN_ID_BITS = 62
+DOUBT = b"may lack entries"
+"""The data of a leader's first entry if a majority of the voters may have forgotten a committed entry."""
 ADVICE = (
     "start all voters. If they elect no leader, stop them and run `raftkafka recover-quorum` on their metadata.log.dir directories, which "
     "first says what a recovery would lose"
@@ -55,6 +58,15 @@ def end(state: RaftState, *, voted_for: NodeId) -> None:
 
 
 # -- the leader's side
+
+
+def ends_with_doubt(log: RaftLog) -> bool:
+    """Returns whether an earlier leader may have lacked entries, and lost its leadership before the application could act on that."""
+    for offset in reversed(range(log.start_offset, log.end_offset)):
+        (entry,) = log.entries(offset, offset + 1)
+        if entry.kind is not EntryKind.VOTERS:
+            return entry.kind is EntryKind.LEADER_CHANGE and entry.data == DOUBT
+    return False
 
 
 def note_rejoin(state: RaftState, replica: Replica, rejoin_id: int, now_ms: int) -> None:

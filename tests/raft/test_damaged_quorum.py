@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import itertools
 import random
+from typing import Any
 
 import pytest
 
 from raftkafka.base.errors import DiskError
 from raftkafka.base.ids import NodeId
+from raftkafka.raft import election
 from raftkafka.raft.checkpoint import Checkpoint, encode_checkpoint
 from raftkafka.raft.consent import RecoveryPlan, plan_recovery, recover
+from raftkafka.raft.effects import LeadershipGained
 from raftkafka.raft.frames import encode_file
 from raftkafka.raft.roles import Leader
 from raftkafka.raft.store import encode_initial_voters
@@ -109,6 +112,28 @@ def test_copy_of_a_running_cluster_starts_whatever_the_order_of_its_files(count:
     assert others == [first] * (count - 1) and (first[0], first[-1]) == ("before", "after")
     assert len(copied) == count or first == [*everything, "after"]
     assert not any(cluster.state(node_id).is_rejoining for node_id in cluster.members)
+
+
+def test_leader_after_a_restore_passes_its_doubt_on_until_the_application_has_written(monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster = running(3)
+    commit(cluster, "before")
+    cluster.do("kill 1 2 3")
+    for node_id in (1, 2, 3):
+        restore(cluster.disk(node_id), files_of(cluster.disk(node_id)))
+    doubts = []
+
+    def note_doubt(*fields: Any) -> LeadershipGained:
+        gained = LeadershipGained(*fields)
+        doubts.append(gained.may_lack_entries)
+        return gained
+
+    monkeypatch.setattr(election, "LeadershipGained", note_doubt)
+    cluster.do("start 1 2 3; live 5000")
+    assert not any(cluster.state(node_id).is_rejoining for node_id in cluster.members)
+    cluster.do("kill 1 2 3; start 1 2 3; live 5000")
+    commit(cluster, "after")
+    cluster.do("kill 1 2 3; start 1 2 3; live 5000")
+    assert doubts == [True, True, False]
 
 
 def test_restored_voter_elects_no_leader_that_lacks_a_committed_entry() -> None:

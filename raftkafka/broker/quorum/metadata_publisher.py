@@ -111,11 +111,8 @@ class MetadataPublisher:
         if gained is not None and not self._active and self._may_control(gained.start_offset):
             self._active = True
             assert self._components.controller is not None
-            self._components.controller.gained_leadership(
-                gained.epoch, self._components.services.image, now_ms, self._predecessor(gained, now_ms)
-            )
-            if gained.may_lack_entries:
-                self._components.controller.distrust_metadata(now_ms)
+            image, predecessor = self._components.services.image, self._predecessor(gained, now_ms)
+            self._components.controller.gained_leadership(gained.epoch, image, now_ms, predecessor, may_be_outdated=gained.may_lack_entries)
             if gained.predecessor is not None and gained.predecessor_is_unreachable:
                 self._components.controller.predecessor_unreachable(gained.predecessor.node_id, now_ms)
             moved = True

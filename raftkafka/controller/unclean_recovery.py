@@ -34,6 +34,8 @@ from raftkafka.metadata.records import PartitionChangeRecord, PartitionRecord
 from raftkafka.metadata.topics import PartitionRegistration
 
 MAX_NAMED_PARTITIONS = 10
+SKIPPED_EPOCHS = 500
+"""The least number of leader epochs that outdated metadata leaves out. It must stay far below `MAX_EPOCH_LAG`."""
 
 
 class LogReports:
@@ -107,9 +109,13 @@ def decide_log_reports(image: MetadataImage, request: BrokerHeartbeat, reports: 
 def decide_outdated_metadata(image: MetadataImage, settings: BrokerSettings, rng: random.Random) -> Decision:
     """Starts an unclean recovery of each replicated partition, unless its topic allows unclean elections.
 
-    A lost end of the metadata log may have removed a replica from the ISR. As the leader, that replica would drop committed records. It
-    could also use a leader epoch again, so that no follower notices where its log diverges.
+    A lost end of the metadata log may have removed a replica from the ISR. As the leader, that replica would drop committed records.
+
+    Every partition also skips leader epochs. If a leader used one again, a follower would not notice where its log diverges. The distance
+    is random, because the same backup may be restored again.
     """
+    epoch_count = rng.randrange(SKIPPED_EPOCHS, 3 * SKIPPED_EPOCHS)
+    raised = [_with_epoch(key, partition, partition.leader_epoch + epoch_count) for key, partition in image.topics.partitions()]
     policy = TopicPolicy(image, settings)
     changes = []
     for key, partition in image.topics.partitions():
@@ -121,7 +127,7 @@ def decide_outdated_metadata(image: MetadataImage, settings: BrokerSettings, rng
             PartitionChangeRecord(topic_id=key.topic_id, partition=key.partition, leader=NO_NODE, isr=(), elr=(), last_known_elr=candidates)
         )
     event = observed("metadata-may-be-outdated", partitions=len(changes))
-    return Decision(records=[*changes, skip_producer_ids(image, rng)], observed=[event])
+    return Decision(records=[*raised, *changes, skip_producer_ids(image, rng)], observed=[event])
 
 
 def decide_raised_epochs(image: MetadataImage, request: BrokerHeartbeat) -> Decision:
@@ -132,11 +138,14 @@ def decide_raised_epochs(image: MetadataImage, request: BrokerHeartbeat) -> Deci
         key = PartitionKey(report.topic_id, report.partition)
         partition = image.partition(key)
         if partition is not None and request.node_id in partition.replicas and partition.lags_behind_log(report.last_epoch):
-            raised = attrs.evolve(partition, leader_epoch=report.last_epoch + 1, partition_epoch=partition.partition_epoch + 1)
-            records[key] = raised.to_record(key)
+            raised = records[key] = _with_epoch(key, partition, report.last_epoch + 1)
             name = f"{image.topics.by_id[key.topic_id].name}-{key.partition}"
             events.append(observed("leader-epoch-raised", partition=name, leader_epoch=raised.leader_epoch, node=request.node_id))
     return Decision(records=[*records.values()], observed=events)
+
+
+def _with_epoch(key: PartitionKey, partition: PartitionRegistration, leader_epoch: int) -> PartitionRecord:
+    return attrs.evolve(partition, leader_epoch=leader_epoch, partition_epoch=partition.partition_epoch + 1).to_record(key)
 
 
 def observe_incomplete_logs(image: MetadataImage, request: BrokerHeartbeat) -> list[ObservedEvent]:

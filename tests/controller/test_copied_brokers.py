@@ -82,3 +82,13 @@ def test_outdated_metadata_elects_no_member_of_the_isr_without_a_comparison() ->
     assert world.partition("t").awaits_log_comparison and world.partition("t").last_known_elr == (2, 3, 1)
     assert world.partition("single").leader == 1
     assert world.image.next_producer_id > next_producer_id
+
+
+def test_outdated_metadata_leaves_out_the_leader_epochs_that_may_be_in_use() -> None:
+    """A replica that returns after an unclean election would otherwise not notice that its log diverges."""
+    world = World().join(1, 2, 3)
+    world.create("t", [(1, 2, 3)])
+    world.create("single", [(1,)])
+    world.controller.distrust_metadata(world.now_ms)
+    world.commit()
+    assert world.partition("t").leader_epoch >= 500 and world.partition("single").leader_epoch >= 500

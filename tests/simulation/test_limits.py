@@ -51,7 +51,7 @@ EXCUSED_CONSTANTS = {
         MIN_INFLATED_BYTES MIN_ITERATIONS MIN_RECORDS
     """,
     "bounds the memory of a protection, which a small value would turn off": "MAX_ADDRESSES MAX_GAPS MAX_PROCESSES RECALLED_BYTES",
-    "is a safety margin after a quorum has lost its metadata": "MAX_EPOCH_LAG SKIPPED_BLOCKS",
+    "is a safety margin after a quorum has lost its metadata": "MAX_EPOCH_LAG SKIPPED_BLOCKS SKIPPED_EPOCHS",
     "affects only logs and metrics": """
         ALWAYS_LOGGED_COUNT KEPT_EVERY_MS LATE_AFTER_MS LINES_PER_CHUNK MAX_ERROR_CHARS MAX_LEADER_EVENTS MAX_LOGGED_REASONS
         MAX_NAMED_PARTITIONS MAX_RECENT MOVES_PER_FAILURE PARTITIONS_PER_CHUNK REGISTRATIONS_PER_CHUNK SPAN_MS

@@ -284,6 +284,8 @@ def test_outdated_log_in_a_returning_directory_is_incomplete(damage: str) -> Non
     world = World(2)
     world.append()
     world.manager.verification.reported()
+    world.manager.move(PLACE, "b" if world.where == "a" else "a")
+    finish_move(world)
     former = world.where
     paths = (*world.disk.files_in(world.log.directory), f"{former}/log-bounds")
     former_files = {path: world.disk.read_file(path) for path in paths}

@@ -254,7 +254,7 @@ class LogVerification:
             return f"the log ends in leader epoch {log.last_record_epoch} instead of {expected.bounds.last_epoch}"
         for other in self._previous:  # A directory that had failed still lists the log that another one has replaced since.
             epoch, end_offset = self.recorded_end(other, log.key)
-            if other is not directory and _ends_before(log, epoch=epoch, end_offset=end_offset):
+            if other is not directory and self._current(other) is not None and _ends_before(log, epoch=epoch, end_offset=end_offset):
                 log.damage.expect_end(LogBounds(end_offset=end_offset, last_epoch=epoch))
                 return f"the log ends at offset {log.log_end_offset}, but a later one in {other.path} has ended at {end_offset}"
         aborts = log.segments.active.transaction_index.entries

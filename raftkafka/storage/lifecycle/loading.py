@@ -131,6 +131,8 @@ def finding_replaced(
     A topic has only one name, so a directory with another name is a backup, perhaps of another partition: `orders-0.2027-01-04` looks like
     partition 4. The name in the checkpoint files stays, or else the shorter one. A backup with the same name has the same generation as its
     original. The log with the later recorded end then stays, or else the one in its directory's checkpoint files.
+
+    A node with one directory writes no generation. Such a log stays if it was closed with a later end than the other one.
     """
     directories = {log.directory for log in logs}
 
@@ -139,13 +141,20 @@ def finding_replaced(
         by_name = has_known_name, -len(log.place.topic)
         return by_name, log.generation, recorded_end(log.directory, key), log.place in log.directory.recovery_points
 
+    def is_newer(key: PartitionKey, log: FoundLog, other: FoundLog) -> bool:
+        earlier, later = sorted((log, other), key=lambda each: recorded_end(each.directory, key))
+        ends_later = recorded_end(later.directory, key) > recorded_end(earlier.directory, key)
+        if ends_later and later.generation == Generation() and later.directory.clean and log.place == other.place:
+            return later is log
+        return rank(key, log) > rank(key, other)
+
     kept: dict[PartitionKey, FoundLog] = {}
     older: list[FoundLog] = []
     for number, log in enumerate(logs):
         key = PartitionKey(log.topic_id, log.place.partition)
         other = kept.setdefault(key, log)
         if other is not log:
-            kept[key], old = (log, other) if rank(key, log) > rank(key, other) else (other, log)
+            kept[key], old = (log, other) if is_newer(key, log, other) else (other, log)
             older.append(old)
         if number % LOGS_PER_STEP == LOGS_PER_STEP - 1:
             yield LOGS_PER_STEP * CHECK_US

@@ -12,6 +12,7 @@ from raftkafka.base.disk import FileWrite, Persist
 from raftkafka.base.errors import ApiError, DiskError
 from raftkafka.base.ids import DirectoryId, NodeId, PartitionKey, TopicId, TopicPartition
 from raftkafka.base.observed import ObservedEvent
+from raftkafka.base.scheduler import run_to_completion
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.disk_cases.simulated_files import SimulatedFiles
 from raftkafka.storage.directories.meta_properties import MetaProperties, write_meta_properties
@@ -102,6 +103,11 @@ class World:
                 self.manager.persisted(output.token)
             elif isinstance(output, ObservedEvent):
                 self.moved += output.kind == "log-moved"
+
+    def shut_down(self, broker_epoch: int) -> None:
+        run_to_completion(self.manager.closing(broker_epoch))
+        while not self.manager.shut_down:
+            self.process_pending()
 
     def append(self) -> None:
         value = b"%d" % self.next_value
@@ -320,6 +326,55 @@ def test_missing_log_that_the_metadata_assigns_to_a_directory_is_incomplete() ->
     manager.load(0)
     manager.create(KEY, "events", CONFIG, 0, directory_id=source.directory_id, is_new=False)
     assert KEY in manager.verification.incomplete
+
+
+def test_log_from_a_time_with_one_directory_outranks_an_older_one_that_returns() -> None:
+    world = World(2)
+    world.append()
+    world.manager.move(PLACE, "b" if world.where == "a" else "a")
+    finish_move(world)
+    world.shut_down(5)
+    only = "b" if world.where == "a" else "a"
+    world.manager = LogManager(disk=world.disk, log_dirs=[only])
+    world.manager.load(0)
+    world.manager.create(KEY, "events", CONFIG, 0)
+    world.values = []
+    world.append()
+    world.append()
+    world.shut_down(6)
+    world.start()
+    assert (world.where, world.found()) == (only, world.values)
+
+
+def test_deletion_just_before_a_kill_survives_a_move_by_the_operator() -> None:
+    world = World(2)
+    world.append()
+    world.append()
+    world.manager.checkpoint({KEY: 2})
+    world.process_pending()
+    world.log.advance_log_start(1)
+    world.disk.kill()
+    world.disk.rename(world.log.directory, f"{'b' if world.where == 'a' else 'a'}/events-0")
+    world.start()
+    assert world.log.log_start_offset == 1
+
+
+@pytest.mark.parametrize("is_graceful", [False, True])
+def test_end_of_a_missing_log_is_remembered_while_another_directory_is_offline(is_graceful: bool) -> None:
+    world = World(2)
+    world.append()
+    world.disk.kill()
+    world.disk.delete(world.log.directory)
+    world.disk.failing = ("b" if world.where == "a" else "a",)
+    with pytest.raises(ApiError):
+        world.start()
+    world.manager.verification.reported()
+    if is_graceful:
+        world.shut_down(5)
+    world.disk.kill()
+    world.disk.failing = ()
+    world.start()
+    assert world.log.damage.expected_end_offset == 1
 
 
 def test_move_keeps_the_producer_state() -> None:

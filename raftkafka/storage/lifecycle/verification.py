@@ -74,6 +74,8 @@ class LogVerification:
     """Whether the files were copied while their process ran."""
     _previous: dict[LogDirectory, RecordedLogs] = attrs.field(factory=dict)
     _unrecorded: set[LogDirectory] = attrs.field(factory=set)
+    _missing_rows: dict[LogDirectory, dict[PartitionKey, RecordedLog]] = attrs.field(factory=dict)
+    """The rows of the logs that were missing at startup."""
     _files: dict[LogDirectory, BoundsFile] = attrs.field(factory=dict)
     _lists_all_logs: bool = False
 
@@ -103,14 +105,14 @@ class LogVerification:
 
         A higher offset deletes records on every replica, so it replaces a readable checkpoint only if it cannot be corrupt itself.
         """
-        former = self._moved_by_operator_from(directory, key, place)
-        if former is not None:
-            directory.log_start_offsets[place] = former.log_start_offsets.get(place, 0)
-        bounds = self._recorded_bounds(directory, key)
+        source = self._moved_by_operator_from(directory, key, place) or directory
+        if source is not directory:
+            directory.log_start_offsets[place] = source.log_start_offsets.get(place, 0)
+        bounds = self._recorded_bounds(source, key)
         if bounds is None:
             return
         knows_deletions = bounds.first_file_offset != UNKNOWN_OFFSET
-        is_confirmed = self.was_open(directory, key) and self._previous[directory].logs[key].is_start_confirmed
+        is_confirmed = self.was_open(source, key) and self._previous[source].logs[key].is_start_confirmed
         is_more_reliable = is_confirmed or directory.has_lost(LOG_START_OFFSET_FILE)
         if bounds.min_start_offset < directory.log_start_offsets.get(place, 0) or (knows_deletions and is_more_reliable):
             directory.log_start_offsets[place] = bounds.min_start_offset
@@ -170,6 +172,7 @@ class LogVerification:
             missing = [key for key in previous.logs if key not in self._logs]
             self.incomplete.update(dict.fromkeys(key for key in missing if not _may_vanish(previous, key)))
         for directory in self._placement.online():
+            self._missing_rows[directory] = {key: self._missing_row(directory, key) for key in self.incomplete if key not in self._logs}
             try:
                 file = BoundsFile(self._disk, directory.file(BOUNDS_FILE), self._rows_of(directory), lists_all_logs=self._lists_all_logs)
             except DiskError as error:
@@ -203,12 +206,19 @@ class LogVerification:
         return next(filter(None, found), LogBounds()).without_files()
 
     def reported(self) -> None:
-        """Records that every replica has a log, and that the controller knows about the incomplete ones."""
+        """Records that every replica has a log, and that the controller knows about the incomplete ones.
+
+        While a directory is offline, a missing log cannot be created. It keeps its rows, so that a later process knows where it ended.
+        """
         incomplete, self.incomplete = self.incomplete, {}
         self._lists_all_logs = True
+        if all(directory.offline_reason is None for directory in self._placement.directories):
+            self._missing_rows = {}
         self._previous = {}
         for directory, file in self._online_files():
             for key in incomplete:
+                if key not in self._logs and key in self._missing_rows.get(directory, {}):
+                    continue
                 if self._placement.get(key) is not directory:
                     file.remove(key)
                 elif key in file.rows:
@@ -306,12 +316,14 @@ class LogVerification:
                 return bounds if each is directory else bounds.without_files()
         return None
 
+    def _missing_row(self, directory: LogDirectory, key: PartitionKey) -> RecordedLog:
+        # The files may be there without their topic id. Only the full row then still has their log start offset.
+        bounds = None if self.is_live_copy else self._recorded_bounds(directory, key)
+        return RecordedLog(LogState.INCOMPLETE, bounds or LogBounds())
+
     def _rows_of(self, directory: LogDirectory) -> dict[PartitionKey, RecordedLog]:
-        rows = {}
-        for key in (key for key in self.incomplete if key not in self._logs):
-            # The files may be there without their topic id. Only the full row then still has their log start offset.
-            bounds = None if self.is_live_copy else self._recorded_bounds(directory, key)
-            rows[key] = RecordedLog(LogState.INCOMPLETE, bounds or LogBounds())
+        rows = {key: self._missing_row(directory, key) for key in self.incomplete if key not in self._logs}
+        rows |= {key: row for key, row in self._missing_rows.get(directory, {}).items() if key not in self._logs}
         for key in self._placement.keys_in(directory):
             rows[key] = RecordedLog(self._state_of(key), self._logs[key].bounds)
         return rows

@@ -262,11 +262,6 @@ class LogVerification:
         if expected.knows_end and 0 <= log.last_record_epoch < expected.bounds.last_epoch:
             log.damage.expect_end(expected.bounds)
             return f"the log ends in leader epoch {log.last_record_epoch} instead of {expected.bounds.last_epoch}"
-        for other in self._previous:  # A directory that had failed still lists the log that another one has replaced since.
-            epoch, end_offset = self.recorded_end(other, log.key)
-            if other is not directory and self._current(other) is not None and _ends_before(log, epoch=epoch, end_offset=end_offset):
-                log.damage.expect_end(LogBounds(end_offset=end_offset, last_epoch=epoch))
-                return f"the log ends at offset {log.log_end_offset}, but a later one in {other.path} has ended at {end_offset}"
         aborts = log.segments.active.transaction_index.entries
         if aborts and aborts[-1].last_offset >= log.log_end_offset:
             log.damage.expect_end(LogBounds(end_offset=aborts[-1].last_offset + 1, last_epoch=max(log.last_record_epoch, 0)))
@@ -280,6 +275,11 @@ class LogVerification:
                 return f"the log cannot read the offsets {hole}, which may be uncommitted"
         if any(row.state in _INCOMPLETE_STATES for row in self._previous_rows(log.key)):
             return "an earlier process could not prove the log complete"
+        for other in self._previous:  # A directory that had failed still lists the log that another one has replaced since.
+            epoch, end_offset = self.recorded_end(other, log.key)
+            if other is not directory and self._current(other) is not None and _ends_before(log, epoch=epoch, end_offset=end_offset):
+                log.damage.expect_end(LogBounds(end_offset=end_offset, last_epoch=epoch))
+                return f"the log ends at offset {log.log_end_offset}, but a later one in {other.path} has ended at {end_offset}"
         if expected.knows_end or self.is_live_copy:
             return None
         if self._current(directory) is not None:  # A process that is killed while it creates a log leaves it empty and without a row.

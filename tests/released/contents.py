@@ -168,6 +168,8 @@ def _ends(consumer: Consumer, partition: TopicPartition) -> tuple[int, int]:
             low, high = consumer.get_watermark_offsets(partition, timeout=10)
             return low, high
         except KafkaException:
+            # If the client has cached that the partition has no leader, it does not request metadata again by itself.
+            consumer.list_topics(partition.topic, timeout=TIMEOUT_S)
             return None
 
     return wait_until(ends, what=f"a leader of {partition.topic}-{partition.partition}")

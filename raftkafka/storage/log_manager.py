@@ -331,7 +331,7 @@ class LogManager:
         log = self._logs[key]
         if log.offline_reason is not None or assigned in (NO_DIRECTORY_ID, LOST_DIRECTORY_ID, *self.placement.online_ids()):
             return
-        if all(directory.offline_reason is None for directory in self.placement.directories):
+        if self.placement.offline_count() == 0:
             self.verification.mark_incomplete(key, log.topic, reason="the partition was assigned to a log directory that is gone")
             self.lost = True
         else:
@@ -648,7 +648,7 @@ class LogManager:
         self._disk.make_dir(path)
         write_new_file(self._disk, f"{path}/{PARTITION_METADATA_FILE}", encode_partition_metadata(key.topic_id))
         if self.placement.several or is_displaced:
-            failed_count = sum(each.offline_reason is not None for each in self.placement.directories)
+            failed_count = self.placement.offline_count()
             write_generation(self._disk, path, Generation(self.broker_epoch, failed_count * MOVES_PER_FAILURE))
         directory.forget(place)
         if directory.may_claim_more(place, -1):  # The checkpoint still has the offsets of an earlier log with this name.

@@ -7,7 +7,7 @@ from raftkafka.broker.metrics.text import Chunks, gauge, histogram
 
 
 def log_page(components: Components, now_ms: int) -> Chunks:
-    failed = sum(directory.offline_reason is not None for directory in components.logs.placement.directories)
+    failed = components.logs.placement.offline_count()
     yield from gauge("log_logmanager_offlinelogdirectorycount", "Log directories that have failed.", failed)
     counts = components.counts
     recent = counts.growth("flushes", counts.flushes, now_ms).counts

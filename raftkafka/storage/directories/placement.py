@@ -42,6 +42,10 @@ class LogPlacement:
         """Returns the online directories."""
         return (directory for directory in self.directories if directory.offline_reason is None)
 
+    def offline_count(self) -> int:
+        """Returns the number of directories that have failed."""
+        return sum(directory.offline_reason is not None for directory in self.directories)
+
     def online_ids(self) -> tuple[DirectoryId, ...]:
         """Returns the ids of the online directories that have one."""
         return tuple(directory.directory_id for directory in self.online() if directory.directory_id != NO_DIRECTORY_ID)

@@ -212,7 +212,7 @@ class LogVerification:
         """
         incomplete, self.incomplete = self.incomplete, {}
         self._lists_all_logs = True
-        if all(directory.offline_reason is None for directory in self._placement.directories):
+        if self._placement.offline_count() == 0:
             self._missing_rows = {}
         self._previous = {}
         for directory, file in self._online_files():

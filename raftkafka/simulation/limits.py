@@ -35,7 +35,7 @@ BROKER_PACKAGES = (
     "storage",
     "transaction",
 )
-CLIENT_MODULES = ("raftkafka.simulation.workload.consumers.fetch_session",)
+CLIENT_MODULES = ("raftkafka.simulation.workload.consumers.fetch_session", "raftkafka.simulation.workload.share.member")
 """The simulated clients that must agree with the broker on a limit."""
 
 UNCHANGED = 0

@@ -31,6 +31,7 @@ from raftkafka.storage.record_batch import batches
 
 JOIN, LEAVE = 0, -1
 OPEN_SESSION, CLOSE_SESSION = 0, -1
+LAST_EPOCH = 2**31 - 1
 MAX_WAIT_MS = 100
 MAX_BYTES = 65_536
 ACCEPT = 1
@@ -384,7 +385,7 @@ class ShareMember:
         self._record_finished(confirmed, is_certain=True)
         self._record_finished(unsure, is_certain=False)
         if session.epoch != CLOSE_SESSION:
-            session.epoch += 1
+            session.epoch = session.epoch + 1 if session.epoch < LAST_EPOCH else 1
         return response
 
     def _record_finished(self, acks: Sequence[_Acknowledgement], *, is_certain: bool) -> None:

@@ -77,9 +77,10 @@ class MetadataChecker:
             metadata.partition_epochs_monotonic(name, before, after)
             balance.leaders_move_inside_the_isr(name, before, after)
             balance.live_leader_is_replaced(name, before, after, self._memory.image.brokers)
-            metadata.elr_keeps_min_isr(
-                name, before, after, min(min_isrs), restarted | self._recreated_replicas(before, after) | self._damaged()
-            )
+            # A follower that has copied a hole from its leader is damaged too, although no fault has touched its files.
+            with_holes = {node_id: True for node_id, mirror in partition.mirrors.items() if mirror.has_holes}
+            untrusted = restarted | self._recreated_replicas(before, after) | self._damaged() | with_holes
+            metadata.elr_keeps_min_isr(name, before, after, min(min_isrs), untrusted)
             metadata.removal_keeps_min_isr(name, before, after, min(min_isrs))
         if is_unclean(after) and (before is None or after.leader_epoch > before.leader_epoch):
             partition.unclean_epoch = after.leader_epoch

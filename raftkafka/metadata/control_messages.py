@@ -66,6 +66,8 @@ class PartitionTraffic:
     requests: int
     size: int
     """The current size of the log in bytes."""
+    all_isr_fetched: bool = True
+    """Whether every ISR member has fetched in this leader epoch. A broker of an older release omits it."""
 
 
 @attrs.frozen(kw_only=True)

@@ -326,6 +326,11 @@ class Leader:
         return len(self.isr) < self.min_isr
 
     @property
+    def all_isr_fetched(self) -> bool:
+        """Whether every ISR member has fetched in this epoch. Until then, one may have records of a former leader that this log lacks."""
+        return all(progress.log_end_offset != UNKNOWN_OFFSET for progress in self.followers.values() if progress.node_id in self.isr)
+
+    @property
     def live_isr(self) -> Collection[NodeId]:
         """The ISR without the members that seem to be down."""
         down = self._replicas.unreachable.down

@@ -162,7 +162,8 @@ def _weight(item: tuple[Partition, tuple[int, int, int]]) -> int:
 
 
 def _report(partition: Partition, counts: tuple[int, int, int], now_ms: int, interval_ms: int) -> PartitionTraffic:
-    leads = partition.leader is not None
+    leader = partition.leader
+    leads = leader is not None
     bytes_in, bytes_out, requests = counts
     return PartitionTraffic(
         topic_id=partition.key.topic_id,
@@ -173,4 +174,5 @@ def _report(partition: Partition, counts: tuple[int, int, int], now_ms: int, int
         bytes_out=bytes_out,
         requests=requests,
         size=partition.log.size_bytes if leads else 0,
+        all_isr_fetched=leader is not None and leader.all_isr_fetched,
     )

@@ -29,6 +29,8 @@ class BalanceWorld(World):
         self.begun_ms = self.now_ms
         self.observed: list[ObservedEvent] = []
         self.silent: set[int] = set()
+        self.all_isr_fetched = True
+        """What the leaders report about their followers."""
         self.copy_ms: int | None = None
         """The time that a new replica needs to catch up. None means that it never does."""
         self._copied_ms: dict[PartitionKey, int] = {}
@@ -75,6 +77,7 @@ class BalanceWorld(World):
                         bytes_out=counted // 2,
                         requests=counted // 16_384,
                         size=10 * counted,
+                        all_isr_fetched=self.all_isr_fetched,
                     )
                 )
         return {"interval_ms": HEARTBEAT_MS, "traffic": tuple(traffic)}

@@ -12,6 +12,7 @@ from raftkafka.controller.balancing.balancer import BalanceStrategy
 from raftkafka.metadata.control_messages import AssignReplicas
 from tests.controller.balance_world import MB, BalanceWorld, Traffic, fluctuating
 from tests.controller.test_directories import directory, register
+from tests.controller.test_reassignment import reassign
 
 ON_ONE = [[1, 2, 3]] * 24
 SPREAD = [[1, 2, 3], [2, 3, 1], [3, 1, 2]] * 8
@@ -168,6 +169,48 @@ def test_partition_that_moves_again_soon_gets_a_double_cooldown() -> None:
     assert max(each.resting_ms for each in world.balance().partitions) > 10_000
     world.pass_time(20_000)
     assert not any(each.resting_ms for each in world.balance().partitions)
+
+
+def test_leaders_do_not_move_before_their_followers_have_fetched(world: BalanceWorld) -> None:
+    skewed(world)
+    world.all_isr_fetched = False
+    assert world.moves(world.pass_time(10_000)) == []
+    world.all_isr_fetched = True
+    assert world.moves(world.pass_time(2_000)) != []
+
+
+def test_leader_that_a_reassignment_elected_does_not_move_before_its_first_report() -> None:
+    world = BalanceWorld(auto_leader_rebalance_enable=False)
+    world.create("t", [[1, 2]])
+    world.create("u", [[2], [2]])
+    for topic, index in (("t", 0), ("u", 0), ("u", 1)):
+        world.write(topic, index, MB)
+    world.pass_time(5_000)
+    reassign(world, [2, 3])
+    world.join_isr("t", 0, [1, 2, 3])
+    assert world.partition("t", 0).leader == 2
+    assert world.balance().moves == []
+    world.pass_time(500)
+    assert [(move.partition, move.target) for move in world.balance().moves] == [(0, 3)]
+
+
+@pytest.mark.parametrize("strategy", BalanceStrategy)
+@pytest.mark.parametrize("traffic_ends", [False, True])
+def test_preferred_election_that_waits_for_followers_is_not_forgotten(strategy: BalanceStrategy, traffic_ends: bool) -> None:
+    world = BalanceWorld(leader_rebalance_strategy=strategy.value, leader_imbalance_check_interval_seconds=300)
+    world.create("t", [[1, 2]])
+    world.write("t", 0, 1_000)
+    world.all_isr_fetched = False
+    world.pass_time(5_000)
+    reassign(world, [3, 1, 2])
+    world.join_isr("t", 0, [1, 2, 3])
+    assert world.moves(world.pass_time(3_000)) == []
+    if traffic_ends:
+        world.write("t", 0, 0)
+    else:
+        world.all_isr_fetched = True
+    world.pass_time(4_000)
+    assert world.partition("t", 0).leader == 3
 
 
 def test_new_controller_waits_for_load_reports_before_moving() -> None:

@@ -53,6 +53,21 @@ def test_heartbeat_reports_produced_and_consumed_bytes() -> None:
     assert acknowledged(world, 1) == CountedTraffic(interval_ms=500)
 
 
+def test_new_leader_reports_whether_every_isr_member_has_fetched() -> None:
+    world = counting()
+    acknowledged(world, 2)
+    world.partition_network((2, 3))
+    world.elect(2)
+    world.run()
+    world.produce(2, "a")
+    world.advance(100)
+    assert [report.all_isr_fetched for report in acknowledged(world, 2).traffic] == [False]
+    world.heal()
+    world.produce(2, "b")
+    world.advance(2_000)
+    assert [report.all_isr_fetched for report in acknowledged(world, 2).traffic] == [True]
+
+
 def test_followers_count_nothing() -> None:
     world = counting()
     acknowledged(world, 2)

@@ -14,6 +14,7 @@ Clients notice every move, so the balancer avoids reacting to noise:
 - Nothing moves for load while a returning broker is waiting for its preferred leader elections.
 
 Invariants
+- A leader with traffic does not move again before its followers have fetched from it (`LoadReports.is_changing_leader`).
 - Nothing moves for load until every live broker has reported (`LoadReports.has_enough_reports`). This applies after a controller failover
   and after a broker restart. Until then, the periodic checks elect preferred leaders regardless of load.
 - The balancer's state is lost in a controller failover. That only affects how soon a partition moves again.
@@ -67,7 +68,7 @@ STUCK_ROUNDS = 5
 MAX_LOGGED_REASONS = 20
 """The maximum number of distinct reasons for being stuck that are logged until the overload ends."""
 ELECTION_BATCH_DELAY_MS = 1_000
-"""The delay before the next preferred leader elections when they did not all fit into one decision."""
+"""The delay before the next preferred leader elections when some did not fit into one decision, or had to wait."""
 AUTO_MOVE_CHECK_MS = 1_000
 """How often the balancer checks whether its replica move has finished."""
 
@@ -173,6 +174,8 @@ class Balancer:
                 return Decision()
             self._next_round_ms = now_ms + self._settings.leader_rebalance_load_interval_ms
         view = self._view(image, now_ms)
+        if self._preferred_elections_due and view.changing_leader:
+            self._next_check_ms = now_ms + ELECTION_BATCH_DELAY_MS
         if self._by_load and view.has_enough_reports:
             plan = self._round(view)
         elif not self._by_load or self._check_due:
@@ -194,7 +197,8 @@ class Balancer:
         if not view.has_enough_reports:
             return view, attrs.evolve(plan_preferred_elections(view, []), verdict="the brokers have not reported their loads yet")
         plan = plan_round(view, self._displaced(view), self._limits)
-        if self._settings.leader_rebalance_replica_moves_enable and not plan.moves and self._is_hot(view):
+        is_stuck = not plan.moves and self._is_hot(view) and not view.changing_leader
+        if self._settings.leader_rebalance_replica_moves_enable and is_stuck:
             plan = plan_replica(view, plan, self._limits)
         return view, plan
 
@@ -216,10 +220,11 @@ class Balancer:
         return LoadView(image, self._loads, in_cooldown, self._settings.disabled_rules)
 
     def _displaced(self, view: LoadView, *, internal: bool = False) -> list[DisplacedLeader]:
-        """Returns the displaced leaders of either the internal topics or all other topics."""
+        """Returns the displaced leaders that may return now, of either the internal topics or all other topics."""
         percentage = self._settings.leader_imbalance_per_broker_percentage
         displaced = displaced_leaders(view.image, imbalance_percentage=percentage, disabled_rules=self._settings.disabled_rules)
-        return [each for each in displaced if (view.topic_name(each.key) in INTERNAL_TOPICS) == internal]
+        movable = [each for each in displaced if each.key not in view.changing_leader]
+        return [each for each in movable if (view.topic_name(each.key) in INTERNAL_TOPICS) == internal]
 
     def _round(self, view: LoadView) -> BalanceRound | None:
         """Plans a round of the `load` strategy. Returns None if there is nothing to do yet."""
@@ -257,7 +262,7 @@ class Balancer:
     def _waits_for_cooldown(self, view: LoadView, plan: BalanceRound) -> bool:
         """Returns whether the most loaded broker leads a partition that can move once its cooldown ends."""
         hot = hottest(plan.after)
-        return any(each.leader == hot and each.key in view.in_cooldown and len(each.candidates) > 1 for each in view.partitions)
+        return any(each.leader == hot and view.has_just_moved(each.key) and len(each.candidates) > 1 for each in view.partitions)
 
     def _is_hot(self, view: LoadView) -> bool:
         return not why_balanced(view.broker_loads, self._limits, self._limits.tolerance)

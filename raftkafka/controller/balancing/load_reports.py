@@ -118,6 +118,9 @@ class _TrackedPartition:
     """The reporter's clock at its last report. Without a reporter, the controller's time at which the partition lost it."""
 
     size: int
+    heard_ms: int = 0
+    """The controller's time of the last report."""
+    all_isr_fetched: bool = True
 
 
 class LoadReports:
@@ -179,6 +182,8 @@ class LoadReports:
         known.leader_epoch = traffic.leader_epoch
         known.at_ms = reporter.clock_ms
         known.size = traffic.size
+        known.heard_ms = self._now_ms
+        known.all_isr_fetched = traffic.all_isr_fetched
 
     def _orphan(self, known: _TrackedPartition, idle_until_ms: int) -> None:
         """Marks a partition as having no reporter. The partition counts as idle until `idle_until_ms` on the old reporter's clock."""
@@ -205,6 +210,16 @@ class LoadReports:
     def has_enough_reports(self, brokers: Collection[NodeId]) -> bool:
         """Returns whether each of these brokers has sent enough reports."""
         return all(node_id in self._reporters and self._reporters[node_id].reports >= MIN_REPORTS for node_id in brokers)
+
+    def is_changing_leader(self, key: PartitionKey, leader_epoch: int) -> bool:
+        """Returns whether a partition with recent traffic lacks a report that every ISR member has fetched in this leader epoch.
+
+        A follower that has not fetched may still have records that the former leader has truncated and rejected. If it were elected, the
+        producer's retry would duplicate them.
+        """
+        known = self._known[key]
+        has_recent_traffic = self._now_ms - known.heard_ms < ORPHANED_MS
+        return has_recent_traffic and (known.leader_epoch < leader_epoch or not known.all_isr_fetched)
 
     def load_of(self, key: PartitionKey) -> PartitionLoad:
         """Returns a partition's rates, which are zero if it is idle or unknown."""

@@ -26,7 +26,7 @@ class LoadView:
 
     def __init__(self, image: MetadataImage, loads: LoadReports, in_cooldown: Collection[PartitionKey], disabled_rules: Rules) -> None:
         self.image = image
-        self.in_cooldown = in_cooldown
+        self._in_cooldown = in_cooldown
         self._loads = loads
         self._disabled_rules = disabled_rules
         self.size_of = loads.size_of
@@ -34,10 +34,15 @@ class LoadView:
         self.brokers = sorted(self.live)
         self._eligible_targets = frozenset(node_id for node_id in self.brokers if image.brokers[node_id].takes_replicas)
         self.partitions: list[LoadedPartition] = []
+        self.changing_leader: set[PartitionKey] = set()
+        """The partitions whose last leader change is not complete, so that they must not move again yet."""
         for key, load in loads.loaded():
             partition = image.partition(key)
-            if partition is not None:
-                self.partitions.append(self._loaded(key, partition, load, in_cooldown=key in in_cooldown))
+            if partition is None:
+                continue
+            if loads.is_changing_leader(key, partition.leader_epoch) and self.topic_name(key) not in INTERNAL_TOPICS:
+                self.changing_leader.add(key)
+            self.partitions.append(self._loaded(key, partition, load))
         self.rest = {node_id: loads.rest_of(node_id).of_leader(1) for node_id in self.brokers}
         self.broker_loads = broker_loads(self.brokers, self.partitions, self.rest)
         self.racks = {node_id: image.brokers[node_id].rack for node_id in self.brokers}
@@ -55,7 +60,11 @@ class LoadView:
         """Returns the name of the partition's topic."""
         return self.image.topics.by_id[key.topic_id].name
 
-    def _loaded(self, key: PartitionKey, partition: PartitionRegistration, load: PartitionLoad, *, in_cooldown: bool) -> LoadedPartition:
+    def has_just_moved(self, key: PartitionKey) -> bool:
+        """Returns whether a partition is in cooldown, or its last leader change is not complete."""
+        return key in self._in_cooldown or key in self.changing_leader
+
+    def _loaded(self, key: PartitionKey, partition: PartitionRegistration, load: PartitionLoad) -> LoadedPartition:
         """Returns the planner's view of a partition. A partition that is offline, internal or being reassigned is pinned."""
         can_lead = may_lead(self.image, partition, self.live)
         topic = self.topic_name(key)
@@ -69,6 +78,6 @@ class LoadView:
                 other for other in others if can_lead(other) and (other == partition.leader or other in self._eligible_targets)
             ),
             load=load,
-            pinned=in_cooldown or partition.leader == NO_NODE or is_reassigning(partition) or topic in INTERNAL_TOPICS,
+            pinned=self.has_just_moved(key) or partition.leader == NO_NODE or is_reassigning(partition) or topic in INTERNAL_TOPICS,
             is_internal=topic in INTERNAL_TOPICS,
         )

@@ -155,7 +155,7 @@ class LogVerification:
             log.damage.expect_end(expected.bounds)
             log.knows_files = False
             return
-        if (reason := self._why_incomplete(directory, log, expected)) is not None:
+        if (reason := self._check_end(directory, log, expected)) is not None:
             self.mark_incomplete(log.key, log.topic, reason=reason)
         has_grown = expected.knows_end and log.log_end_offset > expected.bounds.end_offset
         if has_grown or reason is not None or self.is_copy:
@@ -249,8 +249,8 @@ class LogVerification:
         data = encode_bounds(self._disk, self._rows_of(directory), lists_all_logs=self._lists_all_logs, is_final=True)
         return FileWrite(directory.file(BOUNDS_FILE), data)
 
-    def _why_incomplete(self, directory: LogDirectory, log: PartitionLog, expected: Expectation) -> str | None:
-        """Returns why the log may lack records at its end, or None. It also records where the log had ended, if that is known."""
+    def _check_end(self, directory: LogDirectory, log: PartitionLog, expected: Expectation) -> str | None:
+        """Records where a log had ended if it no longer does, and returns why it may lack records at its end, or None."""
         if _has_newer_epoch_at_end(log, expected):
             directory.high_watermarks.pop(TopicPartition(log.topic, log.partition), None)  # It belongs to other records.
             log.damage.expect_end(expected.bounds)

@@ -50,6 +50,8 @@ from raftkafka.storage.lifecycle.closing import STOPPING as STOPPING
 from raftkafka.storage.lifecycle.closing import DirectoryShutdown
 from raftkafka.storage.lifecycle.flushes import Flush, LogFlushes
 from raftkafka.storage.lifecycle.loading import (
+    CHECK_US,
+    LOGS_PER_STEP,
     MOVES_PER_FAILURE,
     Found,
     FoundLog,
@@ -231,6 +233,7 @@ class LogManager:
             logs = [log for log in found[directory.path].logs if log.path not in replaced_paths]
             progress.log_count += len(logs)
             with self._using(directory):
+                yield from self._correcting_start_offsets(directory, logs)
                 yield from self._open_logs(directory, logs, progress)
         if self._stopping:
             return
@@ -570,12 +573,25 @@ class LogManager:
             else:
                 self._without_topic_id[place] = (directory, name)
 
+    def _correcting_start_offsets(self, directory: LogDirectory, logs: Sequence[FoundLog]) -> Generator[int, None, None]:
+        """Corrects the checkpointed log start offsets, and makes higher ones durable before recovery deletes the segments below them.
+
+        Otherwise a power failure could bring back the lower offset and only some of those segments, which would look like a hole.
+        """
+        checkpointed = dict(directory.log_start_offsets)
+        for count, each in enumerate(logs, 1):
+            self.verification.correct_log_start_offset(directory, PartitionKey(each.topic_id, each.place.partition), each.place)
+            if count % LOGS_PER_STEP == 0:
+                yield LOGS_PER_STEP * CHECK_US
+        if any(offset > checkpointed.get(place, 0) for place, offset in directory.log_start_offsets.items()):
+            with contextlib.suppress(DiskError):  # On a full disk, the deletion of those segments lets the node start.
+                directory.store_loaded_start_offsets(self._disk)
+
     def _open_logs(self, directory: LogDirectory, logs: Sequence[FoundLog], progress: LoadingProgress) -> Generator[int, None, None]:
         for each in logs:
             if self._stopping or directory.offline_reason is not None:
                 return
             key = PartitionKey(each.topic_id, each.place.partition)
-            self.verification.correct_log_start_offset(directory, key, each.place)
             expected = self.verification.expectation(directory, key, each.place)
             try:
                 log = yield from progress.watch(each, self._opening(each, expected))

@@ -103,6 +103,12 @@ class LogDirectory:
         self.log_start_offsets = yield from self._loading_offsets(disk, LOG_START_OFFSET_FILE, observe)
         self.clean_end_offsets = yield from self._loading_offsets(disk, CLEANER_OFFSET_FILE, observe)
 
+    def store_loaded_start_offsets(self, disk: Disk) -> None:
+        """Replaces the checkpoint with `log_start_offsets`, and blocks until it is durable. Raises `DiskError`."""
+        lines = [checkpoint_line(place, offset) for place, offset in self.log_start_offsets.items() if offset]
+        self.not_written(self.file(LOG_START_OFFSET_FILE))
+        disk.replace_file(self.file(LOG_START_OFFSET_FILE), encode_checkpoint_lines(lines))
+
     def has_lost(self, name: str) -> bool:
         """Returns whether a checkpoint file was missing or corrupt at startup."""
         return name in self.missing_checkpoints or name in self.corrupt_checkpoints

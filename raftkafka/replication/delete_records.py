@@ -79,7 +79,7 @@ class DeleteRecordsService:
             except ApiError as error:
                 result.error_code = int(error.code)
                 continue
-            result.low_watermark = leader.low_watermark()
+            result.low_watermark = self._low_watermark(leader)
             if result.low_watermark < offset:
                 waiter = _Waiter(leader, offset, result, pending)
                 pending.waiters.append(waiter)
@@ -113,12 +113,18 @@ class DeleteRecordsService:
             self._replicas.mark_dirty(partition)
         return offset
 
+    def _low_watermark(self, leader: Leader) -> int:
+        """Returns the low watermark. It is unknown while the metadata has a change of the partition that the leader has not applied yet."""
+        registration = self._replicas.image.partition(leader.partition.key)
+        is_outdated = registration is not None and registration.partition_epoch > leader.partition.partition_epoch
+        return UNKNOWN_LOW_WATERMARK if is_outdated else leader.low_watermark()
+
     def low_watermark_moved(self, leader: Leader) -> None:
-        """Completes the waiters that the low watermark has reached. Called when a follower reports its log start offset or goes down."""
+        """Completes the waiters that the low watermark has reached. Called when a follower reports its offsets, or metadata changes."""
         waiters = self.waiting.get(leader.partition)
         if waiters is None:
             return
-        low_watermark = leader.low_watermark()
+        low_watermark = self._low_watermark(leader)
         for waiter in waiters:
             waiter.result.low_watermark = low_watermark
         still = [waiter for waiter in waiters if waiter.request is not None and waiter.offset > low_watermark]

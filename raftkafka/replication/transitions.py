@@ -238,6 +238,8 @@ class Transitions:
             self._follow(partition, registration, new_epoch=new_epoch)
         partition.partition_epoch = registration.partition_epoch
         partition.state_changed = True
+        if partition.leader is not None:
+            self._deletions.low_watermark_moved(partition.leader)
         self._replicas.traffic.reassigned(partition, registration.adding_replicas)
         self._replicas.mark_dirty(partition)
 

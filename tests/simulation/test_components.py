@@ -33,6 +33,15 @@ def test_component_agrees_with_its_model(name: str) -> None:
     assert first_failure(name, seeds=15) is None
 
 
+@pytest.mark.parametrize("seed", [564499538, 564499573])
+def test_power_failure_after_a_kill_and_a_deletion_leaves_no_hole(seed: int) -> None:
+    SEARCHES["log"].run(seed, NO_RULES)
+
+
+def test_delete_records_waits_for_a_replica_that_pending_metadata_adds() -> None:
+    SEARCHES["replication"].run(564498985, NO_RULES)
+
+
 @pytest.mark.parametrize("seed", [277085781, 277086029], ids=["the only batch of an epoch", "a snapshot before a removed marker"])
 def test_compacted_log_recovers(seed: int) -> None:
     SEARCHES["log"].run(seed, NO_RULES)

@@ -606,6 +606,7 @@ def test_regression_with_fixed_plan(name: str) -> None:
         pytest.param("search", 17595347, id="a new leader that gets the fetch of a follower which has lost power since"),
         pytest.param("search", 905724384, id="a share session whose epoch wraps around"),
         pytest.param("search", 905724385, id="a follower that has copied a hole, and loses its eligibility to an intact replica"),
+        pytest.param("search", 564499033, id="a producer that learns of a deposed leader after it has written to the successor"),
         pytest.param("search", 312264979, id="a power failure of the last in-sync replica before any node has loaded the metadata"),
     ],
 )

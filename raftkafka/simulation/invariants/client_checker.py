@@ -10,6 +10,7 @@ from raftkafka.simulation.invariants import groups, replicas
 from raftkafka.simulation.invariants.group_checker import GroupChecker
 from raftkafka.simulation.invariants.memory import ClusterMemory, PartitionMemory
 from raftkafka.simulation.workload.metadata_cache import partition_name
+from raftkafka.storage.record_batch import read_header
 
 
 class ClientChecker:
@@ -48,6 +49,12 @@ class ClientChecker:
         """Returns whether an idempotent batch was committed, and retention or DeleteRecords may have deleted it since."""
         partition = self.partition(topic_partition)
         return partition is not None and partition.history.has_batch_before(batch, partition.deletable_end)
+
+    def committed_epoch(self, topic_partition: tuple[str, int], base_offset: int) -> int:
+        """Returns the leader epoch of the batch that is committed at an offset, or -1."""
+        partition = self.partition(topic_partition)
+        batch = None if partition is None else partition.history.batch_at(base_offset)
+        return -1 if batch is None else read_header(batch).partition_leader_epoch
 
     def ends_known(self, topic_partition: tuple[str, int]) -> dict[int, int]:
         """Returns the highest end offset that each leader epoch has returned so far. A request sent now must not return less."""

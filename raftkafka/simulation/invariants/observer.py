@@ -91,6 +91,7 @@ class Invariants:
         recording.ends_known = checker.ends_known
         recording.on_deletion = checker.record_deletion
         recording.is_batch_deleted = checker.is_batch_deleted
+        recording.committed_epoch = checker.committed_epoch
         recording.on_commit_request = checker.on_commit_request
         recording.commits_known = checker.commits_known
         recording.on_offset_fetch = checker.check_fetched_offsets

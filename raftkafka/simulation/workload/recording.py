@@ -73,6 +73,8 @@ class Recording:
         """Called before a client sends a DeleteRecords request."""
         self.is_batch_deleted: Callable[[TopicAndPartition, bytes], bool] = lambda topic_partition, batch: False
         """Returns whether an idempotent batch was committed, and may have been deleted since."""
+        self.committed_epoch: Callable[[TopicAndPartition, int], int] = lambda topic_partition, base_offset: -1
+        """Returns the leader epoch of the batch that is committed at an offset, or -1."""
         self.newest_generation = -1
         """The newest generation of the group in which a member has received its assignment."""
         self.sent_bytes: dict[bytes, SentBytes] = {}

@@ -103,6 +103,8 @@ class PartitionQueue:
     """The highest sequence of this incarnation that was acknowledged."""
     _last_acknowledged_offset: int = -1
     """The base offset of the batch with that sequence."""
+    _last_acknowledged_by: int = -1
+    """The broker that acknowledged that batch."""
     _may_have_late_copy: bool = False
     """Whether a request for an acknowledged batch has had no response, so that it may still reach a leader."""
     _is_rewound: bool = False
@@ -264,7 +266,7 @@ class PartitionQueue:
         code = outcome.error_code
         if code in (ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER):
             self._recording.on_acknowledgement(self._topic_partition, leader.node_id, sent_us)
-            self._note_acknowledged(batch, outcome.base_offset)
+            self._note_acknowledged(batch, outcome.base_offset, leader.node_id)
             self._finish(batch, Delivery(base_offset=outcome.base_offset))
             return
         batch.unsure |= code not in REJECTED_BEFORE_APPEND
@@ -283,12 +285,21 @@ class PartitionQueue:
         if code in RETRIABLE or is_early:
             self._retry_or_fail(batch, error_name(code))
         else:
-            self._give_up(batch, error_name(code), is_final=True)
+            self._give_up(batch, error_name(code), by_current_leader=not self._is_deposed(leader))
 
-    def _note_acknowledged(self, batch: Batch, base_offset: int) -> None:
+    def _is_deposed(self, leader: Leader) -> bool:
+        """Returns whether another broker has acknowledged a batch in a later leader epoch, which this leader then lacks.
+
+        A Produce response has no leader epoch, so a producer can learn of an epoch after it has written to the next one.
+        """
+        acknowledged_epoch = self._recording.committed_epoch(self._topic_partition, self._last_acknowledged_offset)
+        return leader.node_id != self._last_acknowledged_by and leader.epoch < acknowledged_epoch
+
+    def _note_acknowledged(self, batch: Batch, base_offset: int, node_id: int) -> None:
         self._may_have_late_copy |= batch.unsure
         if batch.sequence >= self._last_acknowledged:
             self._last_acknowledged, self._last_acknowledged_offset = batch.sequence, base_offset
+            self._last_acknowledged_by = node_id
         elif base_offset > self._last_acknowledged_offset:
             self._is_rewound = True
 
@@ -309,9 +320,9 @@ class PartitionQueue:
         pause_ms = RETRY_MS // 2 + self._client.rng.randrange(RETRY_MS)
         self._client.heap.after(pause_ms * US_PER_MS, ready)
 
-    def _give_up(self, batch: Batch, error: str, *, is_final: bool = False) -> None:
+    def _give_up(self, batch: Batch, error: str, *, by_current_leader: bool = False) -> None:
         is_of_sequence = error in ("OUT_OF_ORDER_SEQUENCE_NUMBER", "UNKNOWN_PRODUCER_ID")
-        if is_final and batch.sequence >= 0 and is_of_sequence and not self._may_be_out_of_order(batch):
+        if by_current_leader and batch.sequence >= 0 and is_of_sequence and not self._may_be_out_of_order(batch):
             who, key = self._client.name, partition_name(self._topic_partition)
             self._recording.problem(phrase("violations.next-sequence-rejected", who=who, key=key, sequence=batch.sequence, error=error))
         self._in_flight.remove(batch)

@@ -42,6 +42,10 @@ def test_delete_records_waits_for_a_replica_that_pending_metadata_adds() -> None
     SEARCHES["replication"].run(564498985, NO_RULES)
 
 
+def test_replication_walk_does_not_unfence_a_broker_that_has_stopped() -> None:
+    SEARCHES["replication"].run(564499946, NO_RULES)
+
+
 @pytest.mark.parametrize("seed", [277085781, 277086029], ids=["the only batch of an epoch", "a snapshot before a removed marker"])
 def test_compacted_log_recovers(seed: int) -> None:
     SEARCHES["log"].run(seed, NO_RULES)

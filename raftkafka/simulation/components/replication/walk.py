@@ -274,9 +274,14 @@ class Walk:
         if self.plan or not followers:
             return
         follower = self.rng.choice(followers)
-        self.plan += [partial(self.take_out, follower), partial(self.world.fence, follower, fenced=False)]
+        self.plan += [partial(self.take_out, follower), partial(self.unfence, follower)]
         self.plan += [self.rng.choice((self.delay_controller_responses, self.delay_metadata, self.deliver)), self.run_briefly]
         self.plan += [self.rng.choice((self.fence, partial(self.reassign, topic), partial(self.elect, topic))), self.deliver, self.heal]
+
+    def unfence(self, node_id: NodeId) -> None:
+        """Unfences a broker, unless it has stopped since this step was planned. Only a heartbeat makes a controller do that."""
+        if node_id not in self.world.down:
+            self.world.fence(node_id, fenced=False)
 
     def lose_session(self) -> None:
         broker = self.any_broker()

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import random
+
 import attrs
 import pytest
 
@@ -12,14 +14,14 @@ from raftkafka.base.ids import DirectoryId, NodeId, PartitionKey, TopicId, Topic
 from raftkafka.base.scheduler import run_to_completion
 from raftkafka.config.topic import LogConfig
 from raftkafka.simulation.disk import SimDisk
-from raftkafka.storage.checkpoints import checkpoint_line, decode_offsets, encode_checkpoint_lines
+from raftkafka.storage.checkpoints import checkpoint_line, decode_offsets, encode_checkpoint_lines, encode_partition_metadata
 from raftkafka.storage.directories.meta_properties import (
     MetaProperties,
     decode_meta_properties,
     read_meta_properties,
     write_meta_properties,
 )
-from raftkafka.storage.lifecycle.removal import DELETIONS_PER_TICK
+from raftkafka.storage.lifecycle.removal import DELETIONS_PER_TICK, unique_name
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.removal import Reason
 from tests.storage.log_world import KEY, SMALL, LogWorld, execute_effects, produced, replicated
@@ -178,11 +180,14 @@ def test_log_with_the_same_name_and_another_topic_id_is_set_aside() -> None:
 
 def test_startup_deletes_only_directories_renamed_for_deletion() -> None:
     world = LogWorld()
-    world.disk.make_dir("data/before-the-great-delete")
-    world.disk.make_dir("data/events-7.c2Vjb25k-delete")
+    operators_names = ["before-the-great-delete", "events-7.do-not-delete", "events-7.for-the-future"]
+    brokers_names = [unique_name("events-7", "-delete", random.Random(seed)) for seed in range(20)]
+    apache_kafkas_name = f"events-7.{'0f' * 16}-delete"
+    for name in (*operators_names, *brokers_names, apache_kafkas_name):
+        world.disk.make_dir(f"data/{name}")
+        world.disk.replace_file(f"data/{name}/partition.metadata", encode_partition_metadata(KEY.topic_id))
     world.restart()
-    assert world.disk.exists("data/before-the-great-delete")
-    assert not world.disk.exists("data/events-7.c2Vjb25k-delete")
+    assert sorted(name for name in world.disk.list_dir("data") if name.endswith(("-delete", "-future"))) == operators_names
 
 
 def test_shutdown_during_loading_keeps_the_previous_clean_state() -> None:

@@ -11,7 +11,6 @@ Sources: Apache Kafka's file formats (names and suffixes).
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Generator, Sequence
 from contextlib import closing
 from typing import NamedTuple
@@ -25,13 +24,11 @@ from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.storage.checkpoints import GENERATION_FILE, PARTITION_METADATA_FILE, decode_partition_metadata
 from raftkafka.storage.directories.log_directory import LogDirectory
 from raftkafka.storage.directories.names import partition_of
-from raftkafka.storage.lifecycle.removal import DELETE_SUFFIX
+from raftkafka.storage.lifecycle.removal import DELETE_SUFFIX, is_unique_name
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.segment import LOG_SUFFIX
 
 FUTURE_SUFFIX = "-future"
-IS_BEING_DELETED = re.compile(rf".+\.[^.]+{DELETE_SUFFIX}")
-"""Matches exactly the directories that `LogRemoval` has renamed for deletion."""
 FIND_US = 30
 DELETE_US = 300
 """The estimated times to inspect one directory and to delete one."""
@@ -87,11 +84,11 @@ def finding_logs(
     """
     for name in disk.list_dir(directory.path):
         path = directory.file(name)
-        if IS_BEING_DELETED.fullmatch(name):
+        if is_unique_name(name, DELETE_SUFFIX):
             disk.delete(path)
             yield DELETE_US
             continue
-        is_copy = name.endswith(FUTURE_SUFFIX)
+        is_copy = is_unique_name(name, FUTURE_SUFFIX)
         place = partition_of(name.rpartition(".")[0] if is_copy else name)
         if place is None:
             continue

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import heapq
 import random
+import re
 from collections.abc import Callable, Iterable
 
 from raftkafka.base.disk import Disk
@@ -27,6 +28,8 @@ from raftkafka.storage.removal import STRAY_SUFFIX, Reason, name_with_suffix, re
 
 DELETIONS_PER_TICK = 20
 DELETE_SUFFIX = "-delete"
+_RANDOM_ID = "[A-Za-z0-9_-]{21}[AQgw]|[0-9a-f]{32}"
+"""Matches 16 bytes in base64, or in hexadecimal as Apache Kafka writes them."""
 
 
 class LogRemoval:
@@ -84,3 +87,8 @@ class LogRemoval:
 def unique_name(name: str, suffix: str, rng: random.Random) -> str:
     """Returns a unique directory name for a log, shortened to the file system's limit if necessary."""
     return name_with_suffix(name, f".{id_to_text(random_id(rng))}{suffix}")
+
+
+def is_unique_name(name: str, suffix: str) -> bool:
+    """Returns whether a broker has chosen this name. An operator's directory, such as `orders-0.do-not-delete`, has no random id."""
+    return name.endswith(suffix) and re.fullmatch(rf".+\.({_RANDOM_ID})", name.removesuffix(suffix)) is not None

@@ -10,6 +10,7 @@ from raftkafka.base.ids import TopicPartition
 from raftkafka.coordinator.records import decode_batches
 from raftkafka.group.records import CommittedOffset, offset_record
 from raftkafka.group.state import GroupState
+from raftkafka.storage.batches.keyed_records import delete_horizon_ms
 from raftkafka.storage.record_batch import ControlType
 from raftkafka.storage.removal import Reason
 from tests.storage.compact_world import DELETE_RETENTION_MS, SMALL, CompactWorld
@@ -100,6 +101,42 @@ def test_a_follower_cleans_its_copy_by_its_own_transaction_index() -> None:
         follower.log.append_as_follower(batch)
     assert follower.clean(roll=False) == 1
     assert values(follower) == [b"committed"]
+
+
+@pytest.mark.parametrize("is_marker_in_first_round", [False, True])
+def test_a_follower_keeps_a_marker_for_its_own_delete_retention_after_it_removed_the_records(is_marker_in_first_round: bool) -> None:
+    leader, follower = CompactWorld(), CompactWorld()
+    leader.append((b"k", b"committed"))
+    send(leader, b"k", b"aborted")
+    leader.append((b"last", b"of its segment"))
+    for batch in leader.batches():
+        follower.log.append_as_follower(batch)
+    marker_offset = leader.end_transaction(ABORT, PRODUCER).base_offset
+    for number in range(10):
+        send(leader, b"later", b"%d" % number)
+        leader.end_transaction(COMMIT, PRODUCER)
+    for _ in range(2):
+        leader.append((b"other", b"1"))
+        leader.clean()
+    follower.log.roll()
+    for batch, header in zip(leader.batches(), leader.headers(), strict=True):
+        if header.base_offset >= marker_offset:
+            follower.log.append_as_follower(batch)
+    assert delete_horizon_ms(next(header for header in follower.headers() if header.base_offset == marker_offset)) is not None
+    follower.now_ms += 2 * DELETE_RETENTION_MS
+    follower.high_watermark = None if is_marker_in_first_round else marker_offset + 1
+    follower.clean()
+    assert values(follower) == [b"committed"]
+
+    def has_marker_after_a_round() -> bool:
+        follower.append((b"other", b"2"))
+        follower.clean()
+        return marker_offset in [record.offset for record in follower.records()]
+
+    follower.high_watermark = None
+    assert has_marker_after_a_round()
+    follower.now_ms += DELETE_RETENTION_MS
+    assert not has_marker_after_a_round()
 
 
 def test_an_abort_marker_and_its_index_entry_are_removed_only_after_the_aborted_records() -> None:

@@ -5,6 +5,8 @@ Invariants
   records keep their offsets, order and timestamps. Batches beyond the range of the offset map are unchanged.
 - A tombstone gets its delete horizon (`delete.retention.ms` from now) only in a round whose offset map has it, which removes the
   older values. A later round removes the tombstone. So a consumer that reads to the end within that time sees the deletion.
+- A delete horizon that a follower has copied from its leader says nothing about the records in the follower's log. The first round that
+  reaches such a batch therefore sets a new one, and so does every round that still finds records of a marker's transaction.
 - A batch with unreadable records is unchanged.
 - Some batch headers always survive, without records if necessary: the last batch of a segment group (it preserves the end offset), the
   first batch of each leader epoch (recovery and followers derive the epochs from the log), and the recent batches of active producers (they
@@ -50,11 +52,11 @@ class StepCost(NamedTuple):
 class OffsetMap:
     """The offset map: the latest offset of each key below `end_offset` (exclusive). The range ends early if memory runs out."""
 
-    __slots__ = ("_free_bytes", "_limit_bytes", "end_offset", "latest")
+    __slots__ = ("_free_bytes", "_limit_bytes", "end_offset", "latest", "start_offset")
 
     def __init__(self, start_offset: int, limit_bytes: int) -> None:
         self._free_bytes = self._limit_bytes = limit_bytes
-        self.end_offset = start_offset
+        self.start_offset = self.end_offset = start_offset
         self.latest: dict[bytes, int] = {}
 
     @property
@@ -102,6 +104,7 @@ class BatchFilter:
 
     def __init__(self, log: PartitionLog, keys: OffsetMap, *, wall_ms: int, disabled_rules: Rules) -> None:
         self._latest = keys.latest
+        self._first_dirty_offset = keys.start_offset
         self._end_offset = keys.end_offset
         self._wall_ms = wall_ms
         self._new_horizon_ms = wall_ms + log.config.delete_retention_ms
@@ -143,17 +146,18 @@ class BatchFilter:
         if header.record_count == 0:
             return b""
         is_only_state = self._producers_without_batches.get(header.producer_id) == header.producer_epoch
-        if not dispensable or is_only_state or header.base_offset >= self._end_offset:
-            return batch
         horizon_ms = delete_horizon_ms(header)
-        if horizon_ms is None:
+        is_needed = not dispensable or is_only_state
+        if header.base_offset >= self._end_offset or (is_needed and horizon_ms is None):
+            return batch
+        if horizon_ms is None or not dispensable or header.base_offset >= self._first_dirty_offset:
             plain = plain_records(batch, header)
             return batch_of(list(keyed_records(plain, header)), plain, header, new_horizon_ms=self._new_horizon_ms)
-        return b"" if horizon_ms <= self._wall_ms else batch
+        return batch if is_needed or horizon_ms > self._wall_ms else b""
 
     def _clean_records(self, batch: bytes, header: BatchHeader) -> Generator[StepCost, None, bytes]:
         horizon_ms = delete_horizon_ms(header)
-        tombstones_stay = not self._unsafe_drop_tombstones and (horizon_ms is None or horizon_ms > self._wall_ms)
+        has_expired = horizon_ms is not None and horizon_ms <= self._wall_ms
         latest = self._latest
         plain = readable_records(batch, header)
         if plain is None:
@@ -163,7 +167,8 @@ class BatchFilter:
         has_mapped_tombstone = False
         for count, record in enumerate(keyed_records(plain, header), 1):
             key = record.key
-            if key is not None and latest.get(key, -1) <= record.offset and (record.has_value or tombstones_stay):
+            is_latest = key is not None and latest.get(key, -1) <= record.offset
+            if is_latest and (record.has_value or self._keeps_tombstone(is_mapped=key in latest, has_expired=has_expired)):
                 kept.append(record)
                 has_mapped_tombstone = has_mapped_tombstone or (not record.has_value and key in latest)
             if count % RECORDS_PER_STEP == 0:
@@ -171,7 +176,11 @@ class BatchFilter:
         yield StepCost(header.record_count % RECORDS_PER_STEP * RECORD_COST_US)
         if not kept:
             return b""
-        new_horizon_ms = self._new_horizon_ms if has_mapped_tombstone and horizon_ms is None else None
+        new_horizon_ms = self._new_horizon_ms if has_mapped_tombstone else None
         if len(kept) == header.record_count and new_horizon_ms is None:
             return batch
         return batch_of(kept, plain, header, new_horizon_ms=new_horizon_ms)
+
+    def _keeps_tombstone(self, *, is_mapped: bool, has_expired: bool) -> bool:
+        """Returns whether the last tombstone of a key stays. If it is in the offset map, this round may remove older values."""
+        return not self._unsafe_drop_tombstones and (is_mapped or not has_expired)

@@ -178,6 +178,7 @@ class LogManager:
             settings=settings,
             disabled_rules=self._settings.disabled_rules,
             limit=self._cleanable_end,
+            is_paused=self._is_cleaning_paused,
             hosts=lambda log: self._logs.get(log.key) is log,
             persist=lambda paths: self._flushes.begin(Flush(), syncs=paths),
             observe=self._emit,
@@ -352,6 +353,7 @@ class LogManager:
         if expected is None or (expected.may_be_torn and not expected.bounds.end_offset):
             return  # A power failure may have brought back the directory of an earlier topic with this name.
         found = FoundLog(directory=directory, name=name, place=place, topic_id=key.topic_id)
+        self.verification.correct_log_start_offset(directory, key, place)
         try:
             self._disk.replace_file(f"{found.path}/{PARTITION_METADATA_FILE}", encode_partition_metadata(key.topic_id))
             yield from self._open_logs(directory, [found], LoadingProgress(self._emit))
@@ -799,17 +801,18 @@ class LogManager:
         if log.config.compact:
             self.cleaner.note(log)
 
+    def _is_cleaning_paused(self, log: PartitionLog) -> bool:
+        return (
+            log.damage.may_be_damaged  # compaction would make the holes look like its own gaps
+            or log.damage.is_unconfirmed  # the stored high watermark may cover the uncommitted records of a restored directory
+            or log in self.moves  # the copy may already have a record whose tombstone or transaction marker the cleaner would remove
+        )
+
     def _cleanable_end(self, log: PartitionLog) -> int:
         """Returns the offset below which the log is committed and has no open transactions."""
         unsafe_compact_uncommitted = Rule.CLEAN_BELOW_HIGH_WATERMARK in self._settings.disabled_rules
         if unsafe_compact_uncommitted:
             return log.log_end_offset
-        if log.damage.may_be_damaged:
-            return 0  # compaction would make the holes look like its own gaps
-        if log.damage.is_unconfirmed:
-            return 0  # the stored high watermark may cover the uncommitted records of a restored directory
-        if log in self.moves:
-            return 0  # the copy may already have a record whose tombstone or transaction marker the cleaner would remove
         high_watermark = min(self.high_watermark_of(log.key), log.log_end_offset)
         if high_watermark < log.producers.snapshot_end_offset:
             return 0  # a transaction that the snapshot shows as ended may have an unreplicated marker, which a truncation can remove

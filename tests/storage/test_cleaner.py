@@ -92,6 +92,24 @@ class TestTombstones:
         world.clean()
         assert header in world.headers(), "the delete horizon is set only once"
 
+    def test_delete_horizon_of_the_leader_does_not_count_for_a_follower_that_still_has_the_value(self) -> None:
+        leader, follower = CompactWorld(), CompactWorld()
+        leader.append((b"k", b"old"))
+        follower.log.append_as_follower(leader.batches()[0])
+        leader.append((b"k", None))
+        leader.clean()
+        follower.log.append_as_follower(leader.batches()[-1])
+        follower.now_ms += 2 * DELETE_RETENTION_MS
+        follower.clean()
+        assert [(record.key, record.value) for record in follower.records()] == [(b"k", None)]
+        follower.append((b"other", b"1"))
+        follower.clean()
+        assert b"k" in [record.key for record in follower.records()]
+        follower.now_ms += DELETE_RETENTION_MS
+        follower.append((b"other", b"2"))
+        follower.clean()
+        assert b"k" not in [record.key for record in follower.records()]
+
 
 class TestLimits:
     def test_uncommitted_records_are_not_cleaned_and_replace_nothing(self) -> None:
@@ -307,6 +325,16 @@ def test_truncation_retention_and_deletion_abort_a_round_without_leftovers() -> 
             world.clean()
             assert len({record.key for record in world.records()}) == 10
         assert not [name for name in world.files() if name.endswith((".cleaned", ".replaced", ".swap"))]
+
+
+@pytest.mark.parametrize("change", [{"cleanup_policy": ("delete",)}, {"min_compaction_lag_ms": 60_000}])
+def test_round_does_not_continue_with_an_outdated_config(change: dict[str, object]) -> None:
+    world = filled(rounds=50, keys=10)
+    world.pass_time(20)
+    assert world.manager.cleaner.cleaning is not None
+    world.log.configure(attrs.evolve(SMALL, **change))
+    world.clean()
+    assert len(world.records()) == 500
 
 
 def test_a_full_disk_leaves_the_log_as_it_was() -> None:

@@ -48,3 +48,17 @@ def test_key_that_is_deleted_during_a_slow_move_stays_deleted(monkeypatch: pytes
     world.append((b"kept", b"4"))
     world.clean()
     assert [record.value for record in world.records() if record.value] == [b"4"], "compaction resumes after the move"
+
+
+def test_move_ends_a_round_that_has_begun(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftkafka.storage.directories.moves.CHUNK_BYTES", 1)
+    world = world_with_two_directories()
+    for number in range(20):
+        world.append((b"k", b"%d" % number))
+    world.log.roll()
+    world.pass_time(20)
+    assert world.manager.cleaner.cleaning is not None
+    world.manager.moves.limit(1)
+    world.manager.move(TopicPartition("events", 0), "b")
+    world.clean()
+    assert len(world.records()) == 20

@@ -3,7 +3,7 @@
 Invariants
 - Each tick works for about `TICK_BUDGET_US`. The cleaner then pauses for at least `PAUSE_MS`, or longer if
   log.cleaner.io.max.bytes.per.second requires it. It has no deadline unless a compacted log has more than one segment.
-- A round continues only while its log still has the segments that it started with. After a truncation, a retention deletion or a failure,
+- A round continues only while a new one could begin, and its log still has the segments and the config that it started with. Otherwise
   the round is abandoned and its unfinished files are deleted.
 - A disk error on the cleaner's temporary files does not take the log offline. The log stays unchanged, and the cleaner retries later.
 
@@ -44,6 +44,8 @@ class LogCleaner:
     _disabled_rules: Rules
     _limit: Callable[[PartitionLog], int]
     """Returns the offset (exclusive) below which a log may be cleaned."""
+    _is_paused: Callable[[PartitionLog], bool]
+    """Returns whether the cleaner must leave a log alone for now."""
     _hosts: Callable[[PartitionLog], bool]
     """Returns whether a log is still in service."""
     _persist: Callable[[Sequence[str]], int]
@@ -157,7 +159,7 @@ class LogCleaner:
             if not self._hosts(log) or log.offline_reason is not None or not log.config.compact or len(log.segments) < 2:
                 del self._candidates[key]
                 self._not_before_ms.pop(key, None)
-            elif log.is_configured and self._not_before_ms.get(key, self._now_ms) <= self._now_ms:
+            elif log.is_configured and not self._is_paused(log) and self._not_before_ms.get(key, self._now_ms) <= self._now_ms:
                 plan = plan_cleaning(log, end_offset=self._limit(log), wall_ms=wall_ms)
                 if plan.should_clean and (best is None or plan.dirty_ratio > best.dirty_ratio):
                     best = plan
@@ -165,7 +167,7 @@ class LogCleaner:
 
     def _work(self) -> None:
         assert self._round is not None
-        if not self._round.is_valid or not self._hosts(self._round.log):
+        if not self._round.is_valid or not self._hosts(self._round.log) or self._is_paused(self._round.log):
             self._end_round()
             return
         cost_us = io_bytes = 0

@@ -75,13 +75,15 @@ class CleaningRound:
         self._map_limit_bytes = map_limit_bytes
         self._disabled_rules = disabled_rules
         self._segments_version = self.log.segments.version
+        self._config = self.log.config
         self._writing: LogSegment | None = None
         self._replaced: list[str] = []
 
     @property
     def is_valid(self) -> bool:
-        """Whether the log's segments are unchanged by truncation, retention or a failure or damage since the round last saw them."""
-        return self.log.offline_reason is None and self.log.segments.version == self._segments_version
+        """Whether the log has the same config as at the start of the round, and nothing but the round has changed its segments."""
+        log = self.log
+        return log.offline_reason is None and log.segments.version == self._segments_version and log.config == self._config
 
     @property
     def is_writing(self) -> bool:

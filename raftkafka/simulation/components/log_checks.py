@@ -54,7 +54,7 @@ def check_contents(log: PartitionLog, model: LogModel, rng: random.Random, *, wa
         else:
             present.update((record.offset, record) for record in records if record.offset >= model.start_offset)
     _check_records(present, model, tombstones_expire_before_ms=wall_ms - delete_retention_ms)
-    _check_markers(marker_offsets, present, model)
+    _check_markers(marker_offsets, present, model, expire_before_ms=wall_ms - delete_retention_ms)
     _check_epochs(log, model)
     _check_timestamps(log, model, timestamps, rng)
     _check_read_committed(log, model, present, rng)
@@ -110,8 +110,11 @@ def _check_records(present: dict[int, ModelRecord], model: LogModel, *, tombston
                 replaced.add(record.key)
 
 
-def _check_markers(marker_offsets: Container[int], present: Container[int], model: LogModel) -> None:
-    """Checks that compaction keeps the marker of a transaction for as long as any of its records."""
+def _check_markers(marker_offsets: Container[int], present: Container[int], model: LogModel, *, expire_before_ms: int) -> None:
+    """Checks that compaction keeps the marker of a transaction for as long as any of its records, and for delete.retention.ms."""
+    for batch in model.batches:
+        if batch.marker is not None and batch.base_offset >= model.start_offset and batch.appended_ms > expire_before_ms:
+            require(batch.base_offset in marker_offsets, "compaction", f"the marker at {batch.base_offset} was removed too early")
     for batch, transaction in model.transaction_of.items():
         if transaction.marker_offset is not None and any(record.offset in present for record in batch.records):
             require(transaction.marker_offset in marker_offsets, "compaction", f"the batch at {batch.base_offset} has lost its marker")

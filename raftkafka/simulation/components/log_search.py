@@ -26,6 +26,7 @@ from raftkafka.simulation.components.log_model import LogModel, ModelBatch, Mode
 from raftkafka.simulation.components.walk import Walk, require, require_equal
 from raftkafka.simulation.disk import KilledMidStep, SimDisk
 from raftkafka.storage.batches.compression import Compression
+from raftkafka.storage.batches.keyed_records import batch_of, keyed_records, plain_records
 from raftkafka.storage.directories.meta_properties import MetaProperties, write_meta_properties
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.partition_log import PartitionLog
@@ -39,6 +40,7 @@ from raftkafka.storage.record_batch import (
     build_batch,
     build_end_transaction_marker,
     patch_offset_and_epoch,
+    read_header,
 )
 from raftkafka.storage.removal import Reason
 
@@ -61,6 +63,15 @@ def run_seed(seed: int, disabled_rules: Rules) -> None:
         search = LogSearch(walk, disabled_rules)
         walk.run(search.operations(), search.check, steps=STEPS)
         search.check_contents()
+
+
+def _as_cleaned_by_a_leader(batch: ModelBatch) -> bytes:
+    """Returns the bytes of a batch. A marker or a batch with a tombstone gets a delete horizon that has passed, or soon will."""
+    if batch.marker is None and all(record.value is not None for record in batch.records):
+        return batch.data
+    header = read_header(batch.data)
+    plain = plain_records(batch.data, header)
+    return batch_of(list(keyed_records(plain, header)), plain, header, new_horizon_ms=header.base_timestamp)
 
 
 class LogSearch:
@@ -185,6 +196,7 @@ class LogSearch:
         )
         data = bytearray(batch.data)
         if as_follower:
+            data = bytearray(_as_cleaned_by_a_leader(batch))
             patch_offset_and_epoch(data, 0, base_offset=batch.base_offset, leader_epoch=batch.leader_epoch)
             result = self._log.append_as_follower(data)
         else:
@@ -436,6 +448,7 @@ class LogSearch:
                 self._persists.append(output)
             else:
                 require(output.kind not in (UNEXPECTED_FAILURE, "log-offline"), "log-online", str(output))
+                require(output.kind != "log-cleaned" or self._config.compact, "compaction", "the cleanup.policy of the log lacks compact")
                 if output.kind in ("log-cleaned", "log-moved"):
                     self._walk.note(str(output))
 

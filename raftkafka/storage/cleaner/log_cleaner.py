@@ -3,7 +3,7 @@
 Invariants
 - Each tick works for about `TICK_BUDGET_US`. The cleaner then pauses for at least `PAUSE_MS`, or longer if
   log.cleaner.io.max.bytes.per.second requires it. It has no deadline unless a compacted log has more than one segment.
-- A round continues only while a new one could begin, and its log still has the segments and the config that it started with. Otherwise
+- A round continues only while its log is not paused, and still has the segments and the config that it started with. Otherwise
   the round is abandoned and its unfinished files are deleted.
 - A disk error on the cleaner's temporary files does not take the log offline. The log stays unchanged, and the cleaner retries later.
 

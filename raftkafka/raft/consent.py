@@ -18,7 +18,8 @@ from raftkafka.base.disk import Disk
 from raftkafka.raft.checkpoint import checkpoint_path
 from raftkafka.raft.frames import encode_file
 from raftkafka.raft.inspection import REJOINING_FILE, SNAPSHOT_FILE, VOTE_FILE, Inspection, inspect_files
-from raftkafka.raft.messages import EntryKind
+from raftkafka.raft.messages import Entry, EntryKind
+from raftkafka.raft.rejoining import DOUBT
 from raftkafka.raft.store import encode_snapshot, write_whole_log
 from raftkafka.raft.voters import VoterSet, decode_voters
 
@@ -79,8 +80,13 @@ def plan_recovery(disk: Disk, directories: Collection[str]) -> RecoveryPlan:
 def recover(disk: Disk, plan: RecoveryPlan) -> None:
     """Executes a plan whose log is not empty. No voter may be running. Raises `DiskError`."""
     assert plan.end_offset > 0
-    source = plan.voters[plan.source]
+    if not plan.targets:
+        return
     epoch = 1 + max(each.epoch for each in plan.voters.values())  # No vote in this epoch can have been forgotten.
+    source = _with_doubt(plan.voters[plan.source], epoch)
+    for directory in plan.voters:
+        if directory not in plan.targets:  # No voter may lead the epoch of the new entry.
+            disk.replace_file(f"{directory}/{VOTE_FILE}", encode_file(epoch, None))
     # The source comes last, so that its files are unchanged until the others have its log.
     for directory in sorted(plan.targets, key=lambda directory: directory == plan.source):
         _back_up(disk, directory)
@@ -93,6 +99,12 @@ def recover(disk: Disk, plan: RecoveryPlan) -> None:
         disk.replace_file(f"{directory}/{VOTE_FILE}", encode_file(epoch, None))
         disk.replace_file(checkpoint_path(directory), b"")
         disk.replace_file(f"{directory}/{REJOINING_FILE}", b"")
+
+
+def _with_doubt(source: Inspection, epoch: int) -> Inspection:
+    """Adds the entry that tells the next leader that committed entries may be lost."""
+    doubt = Entry(source.log.end_offset, epoch, EntryKind.LEADER_CHANGE, DOUBT, ends_batch=True)
+    return attrs.evolve(source, log=attrs.evolve(source.log, entries=[*source.log.entries, doubt]))
 
 
 def _back_up(disk: Disk, directory: str) -> None:

@@ -32,7 +32,7 @@ from raftkafka.raft.state import RaftState
 
 REJOIN_ID_BITS = 62
 DOUBT = b"may lack entries"
-"""The data of a leader's first entry if a majority of the voters may have forgotten a committed entry."""
+"""The data of a leader's first entry if a majority of the voters may have forgotten a committed entry. `consent` also appends one."""
 ADVICE = (
     "start all voters. If they elect no leader, stop them and run `raftkafka recover-quorum` on their metadata.log.dir directories, which "
     "first says what a recovery would lose"

@@ -83,6 +83,19 @@ def consent(cluster: Cluster, *, fails_after: int | None = None) -> RecoveryPlan
     return plan
 
 
+def recorded_doubts(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
+    """Returns a list that gets, for each new leader, whether it may lack entries."""
+    doubts = []
+
+    def note_doubt(*fields: Any) -> LeadershipGained:
+        gained = LeadershipGained(*fields)
+        doubts.append(gained.may_lack_entries)
+        return gained
+
+    monkeypatch.setattr(election, "LeadershipGained", note_doubt)
+    return doubts
+
+
 # -- copies
 
 
@@ -120,14 +133,7 @@ def test_leader_after_a_restore_passes_its_doubt_on_until_the_application_has_wr
     cluster.do("kill 1 2 3")
     for node_id in (1, 2, 3):
         restore(cluster.disk(node_id), files_of(cluster.disk(node_id)))
-    doubts = []
-
-    def note_doubt(*fields: Any) -> LeadershipGained:
-        gained = LeadershipGained(*fields)
-        doubts.append(gained.may_lack_entries)
-        return gained
-
-    monkeypatch.setattr(election, "LeadershipGained", note_doubt)
+    doubts = recorded_doubts(monkeypatch)
     cluster.do("start 1 2 3; live 5000")
     assert not any(cluster.state(node_id).is_rejoining for node_id in cluster.members)
     cluster.do("kill 1 2 3; start 1 2 3; live 5000")
@@ -238,6 +244,20 @@ def test_entry_that_no_voter_can_read_is_lost_only_with_consent(fails_after: int
     assert "from offset 3 on (at least 1 entry)" in consent(cluster, fails_after=fails_after).describe_loss()
     cluster.do("start 1 2 3; live 5000")
     assert values(cluster) == [["a", "b"]] * 3
+
+
+@pytest.mark.parametrize("damaged", [(1, 2), (1, 2, 3)])
+def test_first_leader_after_the_consent_knows_that_it_may_lack_entries(damaged: tuple[int, ...], monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster = started("cluster 3; elect 1; propose 1 a; deliver; isolate 3; propose 1 b; deliver; kill 1 2 3; heal")
+    for node_id in damaged:
+        drop_last_frame(cluster.disk(node_id))
+    consent(cluster)
+    doubts = recorded_doubts(monkeypatch)
+    cluster.do("start 1 2 3; live 5000")
+    commit(cluster, "after")
+    cluster.do("kill 1 2 3; start 1 2 3; live 5000")
+    assert doubts == [True, False]
+    assert values(cluster) == [["a", "after"]] * 3
 
 
 def test_intact_voter_that_lags_is_not_elected_without_consent() -> None:

@@ -236,13 +236,15 @@ def _reports(partition: PartitionView, view: ClusterView, logs: Logs) -> dict[No
     by_node = logs.get(partition.key, {})
     node_ids = dict.fromkeys((*partition.last_known_elr, *partition.replicas))
     live = _live_replicas(partition, view)
-    return {NodeId(node_id): _report(by_node[node_id]) for node_id in node_ids if node_id in by_node and node_id in live}
+    reporting = [node_id for node_id in node_ids if node_id in by_node and node_id in live]
+    return {NodeId(node_id): _report(by_node[node_id], partition.leader_epoch) for node_id in reporting}
 
 
-def _report(log: NotableLog) -> LogReport:
+def _report(log: NotableLog, leader_epoch: int) -> LogReport:
     return LogReport(
         topic_id=TopicId(log.topic_id),
         partition=log.partition,
+        leader_epoch=leader_epoch,
         start_offset=log.start_offset,
         end_offset=log.end_offset,
         last_epoch=log.last_epoch,

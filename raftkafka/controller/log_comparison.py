@@ -13,6 +13,7 @@ from collections.abc import Mapping
 
 from raftkafka.base.ids import NodeId
 from raftkafka.metadata.control_messages import LogReport
+from raftkafka.metadata.topics import SKIPPED_EPOCHS
 
 Reports = Mapping[NodeId, LogReport]
 
@@ -50,13 +51,22 @@ def diverging_offsets(reports: Reports, node_id: NodeId, winner: NodeId) -> rang
         return range(report.start_offset, report.end_offset)
     start_offsets = dict(best.recent_epochs)
     committed_epoch = min(start_offsets, default=best.last_epoch)  # A broker of an earlier release reports no epochs.
-    if not max(committed_epoch, last_leader.final_epoch) <= report.final_epoch < best.last_epoch:
+    if not max(committed_epoch, _proven_epoch(last_leader)) <= report.final_epoch < best.last_epoch:
         return range(0)
     if report.final_epoch in start_offsets:
         shared_end_offset = min(offset for epoch, offset in start_offsets.items() if epoch > report.final_epoch)
     else:
         shared_end_offset = start_offsets[committed_epoch] + 1
     return range(max(shared_end_offset, report.start_offset), max(report.end_offset, report.expected_end_offset))
+
+
+def _proven_epoch(last_leader: LogReport) -> int:
+    """Returns the leader epoch in which the last leader's log had ended, or -1 if the partition has skipped epochs since.
+
+    The metadata was then outdated, so a later leader may have committed the records of an older epoch instead.
+    """
+    has_skipped = last_leader.leader_epoch - last_leader.final_epoch > SKIPPED_EPOCHS // 2  # The lost metadata has used some of them.
+    return -1 if has_skipped else last_leader.final_epoch
 
 
 def _lacks_committed_records(reports: Reports, candidate: NodeId) -> bool:

@@ -31,11 +31,9 @@ from raftkafka.controller.producer_ids import skip_producer_ids
 from raftkafka.metadata.control_messages import BrokerHeartbeat, LogReport
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import PartitionChangeRecord, PartitionRecord
-from raftkafka.metadata.topics import PartitionRegistration
+from raftkafka.metadata.topics import SKIPPED_EPOCHS, PartitionRegistration
 
 MAX_NAMED_PARTITIONS = 10
-SKIPPED_EPOCHS = 500
-"""The least number of leader epochs that outdated metadata leaves out. It must stay far below `MAX_EPOCH_LAG`."""
 
 
 class LogReports:

@@ -27,6 +27,8 @@ from raftkafka.metadata.records import (
 )
 
 MAX_EPOCH_LAG = 65_535
+SKIPPED_EPOCHS = 500
+"""The least number of leader epochs that outdated metadata leaves out. It must stay far below `MAX_EPOCH_LAG`."""
 RECOVERED = 0
 RECOVERING = 1
 """The leader recovery state (KIP-704) is `RECOVERING` after an unclean election, until the leader reports that it has recovered."""

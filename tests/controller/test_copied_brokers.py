@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from raftkafka.base.ids import NO_NODE, NodeId
+from raftkafka.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
 from tests.controller.test_unclean_recovery import report
 from tests.controller.world import World
 
@@ -92,3 +93,14 @@ def test_outdated_metadata_leaves_out_the_leader_epochs_that_may_be_in_use() -> 
     world.controller.distrust_metadata(world.now_ms)
     world.commit()
     assert world.partition("t").leader_epoch >= 500 and world.partition("single").leader_epoch >= 500
+
+
+@pytest.mark.parametrize("is_outdated", [False, True])
+def test_added_partition_leaves_out_the_leader_epochs_of_a_lost_one(is_outdated: bool) -> None:
+    world = World().join(1)
+    world.create("t", [(1,)])
+    if is_outdated:
+        world.controller.distrust_metadata(world.now_ms)
+        world.commit()
+    world.call(CreatePartitionsRequest(topics=[CreatePartitionsTopic(name="t", count=2, assignments=None)]))
+    assert world.partition("t", 1).leader_epoch == (world.partition("t", 0).leader_epoch if is_outdated else 0)

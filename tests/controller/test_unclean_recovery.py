@@ -193,6 +193,17 @@ def test_diverging_logs_need_evidence(world: World, last_leader: dict, second: d
     assert world.partition("t").leader == leader
 
 
+@pytest.mark.parametrize(("committed_offset", "leader"), [(9, 2), (4, NO_NODE)])
+def test_last_leader_of_outdated_metadata_is_no_evidence(committed_offset: int, leader: int) -> None:
+    world = World().join(1, 2, 3)
+    world.create("t", [(1, 2, 3)])
+    world.controller.distrust_metadata(world.now_ms)
+    world.commit()
+    older = log_of((1, committed_offset), end_offset=10)
+    compare(world, log_of((1, 4), (2, 5), end_offset=7), older, older)
+    assert world.partition("t").leader == leader
+
+
 def test_operator_keeps_the_older_epoch_by_stopping_the_other_replica(world: World) -> None:
     compare(world, log_of((1, 4), end_offset=10), log_of((1, 4), (2, 5), end_offset=12), log_of((1, 4), end_offset=8))
     world.kill(2)

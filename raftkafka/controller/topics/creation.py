@@ -27,6 +27,7 @@ from raftkafka.metadata.config_layers import BrokerLayers, describe_topic
 from raftkafka.metadata.configs import CLUSTER_DEFAULT, ResourceType
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import ConfigRecord, NodeIds, PartitionRecord, Record, TopicRecord
+from raftkafka.metadata.topics import SKIPPED_EPOCHS
 from raftkafka.protocol.messages.create_partitions import (
     CreatePartitionsRequest,
     CreatePartitionsResponse,
@@ -264,11 +265,21 @@ def _partition_records(
 ) -> list[PartitionRecord]:
     """Returns the records of new partitions. The live replicas form the ISR, and the first of them is the leader."""
     active = active_brokers(image)
+    epoch = _first_leader_epoch(image, topic_id)
     records = []
     for partition, replicas in enumerate(replica_sets, start=first_partition):
         isr = tuple(replica for replica in replicas if replica in active)
-        records.append(PartitionRecord(topic_id=topic_id, partition=partition, replicas=replicas, isr=isr, leader=isr[0]))
+        records.append(
+            PartitionRecord(topic_id=topic_id, partition=partition, replicas=replicas, isr=isr, leader=isr[0], leader_epoch=epoch)
+        )
     return records
+
+
+def _first_leader_epoch(image: MetadataImage, topic_id: TopicId) -> int:
+    """Returns 0, unless the topic has skipped leader epochs. Its lost metadata may have had the same partitions, whose logs still exist."""
+    topic = image.topics.by_id.get(topic_id)
+    lowest_epoch = 0 if topic is None else min(partition.leader_epoch for partition in topic.partitions.values())
+    return lowest_epoch if lowest_epoch >= SKIPPED_EPOCHS else 0
 
 
 def decide_create_partitions(image: MetadataImage, request: CreatePartitionsRequest, rng: random.Random, charge: Charge) -> Decision:

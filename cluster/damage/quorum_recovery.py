@@ -3,20 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from pathlib import Path
 
 from raftkafka.base.errors import DiskError
 from raftkafka.base.ids import DirectoryId, NodeId
 from raftkafka.cluster import commands
 from raftkafka.cluster.damage.metadata_damage import has_no_metadata, quorum_damage, rejoining_explanation, source_of
-from raftkafka.cluster.folder.node_files import log_directories
 from raftkafka.cluster.folder.repair import locked_cluster
 from raftkafka.cluster.layout import ClusterError, ClusterLayout
 from raftkafka.cluster.nodes import Nodes
 from raftkafka.raft.consent import BACKUP_PREFIX, RecoveryPlan, recover
 from raftkafka.server.disk import PosixDisk
 from raftkafka.storage.directories.meta_properties import METADATA_DIRECTORY, MetaProperties, write_meta_properties
-from raftkafka.storage.recovery.running_marker import mark_as_copy
 
 KEPT_FILES = f"The replaced files are kept in {METADATA_DIRECTORY}/{BACKUP_PREFIX}*."
 
@@ -34,20 +31,12 @@ def recover_cluster(*, name: str) -> None:
         else:
             try:
                 _restore_identities(layout, damage.emptied, damage.plan)
-                recover_metadata(damage.plan, [path for node in layout.nodes for path in log_directories(node) if path.is_dir()])
+                recover(PosixDisk("/"), damage.plan)
             except DiskError as error:
                 raise ClusterError(f"{error}. Remove the cause, and run the command again.") from None
             print(f"The quorum continues with the log of node {source_of(layout, damage.plan).node_id}. {KEPT_FILES}")
             print(damage.plan.describe_loss())
     commands.up(name=name, node_count=None, first_port=None)
-
-
-def recover_metadata(plan: RecoveryPlan, log_dirs: Sequence[Path]) -> None:
-    """Executes a plan. The lost entries may have changed an ISR, so the controller must compare the logs in these directories."""
-    disk = PosixDisk("/")
-    for path in log_dirs:
-        mark_as_copy(disk, str(path))
-    recover(disk, plan)
 
 
 def _restore_identities(layout: ClusterLayout, emptied: Sequence[int], plan: RecoveryPlan) -> None:

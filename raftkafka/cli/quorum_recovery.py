@@ -7,9 +7,9 @@ from pathlib import Path
 
 from raftkafka.base.errors import CorruptRecord, DiskError
 from raftkafka.base.formats import NewerFormat
-from raftkafka.cluster.damage.quorum_recovery import KEPT_FILES, recover_metadata
+from raftkafka.cluster.damage.quorum_recovery import KEPT_FILES
 from raftkafka.cluster.layout import ClusterError
-from raftkafka.raft.consent import plan_recovery
+from raftkafka.raft.consent import plan_recovery, recover
 from raftkafka.server.disk import PosixDisk
 from raftkafka.server.main import DirectoryInUse, locked
 from raftkafka.storage.directories.meta_properties import METADATA_DIRECTORY, read_meta_properties
@@ -33,7 +33,7 @@ def recover_directories(log_directories: Sequence[Path], *, execute: bool) -> No
                 return
             print(f"The recovery continues with the log in {plan.source}. {plan.describe_loss()}")
             if execute:
-                recover_metadata(plan, parents)
+                recover(disk, plan)
             print(f"{KEPT_FILES} Start the controllers." if execute else "No file was changed. Add --execute to accept the loss.")
     except (DiskError, NewerFormat, CorruptRecord) as error:
         raise ClusterError(str(error)) from None

@@ -206,6 +206,23 @@ def test_recover_quorum_elects_no_replica_from_an_outdated_isr(operator: Operato
     operator.require_recovered(VALUES * 2)
 
 
+def test_recover_quorum_accepts_no_loss_of_records(operator: Operator) -> None:
+    operator.create_cluster(3)
+    lose_last_topic(operator)
+    segments = {node_id: operator.data(node_id) / "orders-0" / f"{0:020}.log" for node_id in operator.nodes.node_ids}
+    original = segments[1].read_bytes()
+    for segment in segments.values():
+        os.truncate(segment, 0)
+    operator.up(exit_code=1)
+    operator.cluster("recover-quorum")
+    wait_until(lambda: "offsets 0 to 19" in status_of(operator.layout).text, what="the lost offsets in the status")
+
+    operator.cluster("stop", "--node", "1")
+    segments[1].write_bytes(original)
+    operator.cluster("start", "--node", "1")
+    operator.require_recovered()
+
+
 def test_recover_quorum_replaces_the_lost_disks_of_a_majority(operator: Operator) -> None:
     operator.create_cluster(3)
     operator.cluster("wipe", "--node", "1")
@@ -244,8 +261,6 @@ def test_controllers_on_different_machines_are_recovered_from_copies(operator: O
     for node_id, copy in copies.items():
         restore(copy / METADATA, operator.data(node_id) / METADATA)
         (operator.data(node_id) / CHECKPOINT).unlink()
-        (operator.data(node_id) / ".kafka_cleanshutdown").unlink(missing_ok=True)
-        (operator.data(node_id) / "meta.properties").touch()
     operator.up()
     operator.require_recovered()
 

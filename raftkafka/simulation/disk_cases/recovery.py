@@ -16,7 +16,6 @@ from raftkafka.simulation.disk_cases.runtime import META_PROPERTIES, METADATA_LO
 from raftkafka.simulation.disk_cases.simulated_files import SimulatedFiles
 from raftkafka.simulation.disk_cases.wire import Wire, partitions_in
 from raftkafka.simulation.world import Violation
-from raftkafka.storage.recovery.running_marker import RUNNING_FILE, mark_as_copy
 
 INVARIANT = "the advised recovery works"
 MAX_REMEDIES = 6
@@ -177,11 +176,7 @@ class Operator:
             return False
         self._say(f"recover the quorum with the log of node {directories[plan.source]}. {plan.describe_loss()}")
         recover(disk, plan)
-        for node_id in self._case.node_ids:
-            mark_as_copy(disk, f"{node_id}/{LOG_DIR}")
-            self._runtime.files(node_id).write(f"{LOG_DIR}/{RUNNING_FILE}", copies.read(f"{node_id}/{LOG_DIR}/{RUNNING_FILE}"))
-        for directory in plan.targets:
-            node_id = directories[directory]
+        for directory, node_id in directories.items():
             self._replace_metadata(node_id, {path.removeprefix(f"{node_id}/"): copies.read(path) for path in copies.below(directory)})
         return True
 

@@ -70,12 +70,6 @@ class _Marker:
     """Whether `log-bounds` is not the file that the process has written last, or was about to write in its shutdown."""
 
 
-def mark_as_copy(disk: Disk, log_directory: str) -> None:
-    """Makes the next process treat a log directory like a copy of a running node. Raises `DiskError`."""
-    stored = {"version": VERSION, "boot": "", "brokerEpoch": NOTHING_KNOWN, "copy": True}
-    disk.replace_file(f"{log_directory}/{RUNNING_FILE}", json.dumps(stored).encode())
-
-
 class RunningMarker:
     """The marker in all log directories of a node."""
 

@@ -177,11 +177,14 @@ def connect_to(
     return connect(HOST, node.port, client_id=client_id, timeout_s=timeout_s, security=security_of(node.directory.parent))
 
 
-async def view_of(node: NodeLayout, *, with_partitions: bool, timeout_s: float = _RESPONSE_TIMEOUT_S) -> ClusterView | None:
+async def view_of(
+    node: NodeLayout, *, with_partitions: bool, with_logs: bool = False, timeout_s: float = _RESPONSE_TIMEOUT_S
+) -> ClusterView | None:
     """Returns one node's view of the cluster, or None if it does not respond."""
     with suppress(RequestFailed, PeerError), trio.move_on_after(timeout_s):
         async with connect_to(node, timeout_s=timeout_s) as connection:
-            return await view_over(connection, with_partitions=with_partitions)
+            view = await view_over(connection, with_partitions=with_partitions)
+            return await with_failures(view, connection) if with_logs else view
     return None
 
 
@@ -196,12 +199,12 @@ async def view_over(connection: BrokerConnection, *, with_partitions: bool) -> C
     return ClusterView(fenced=fenced, quorum=quorum, partitions=partitions, may_hide_topics=is_partial)
 
 
-async def all_views(nodes: Sequence[NodeLayout]) -> dict[int, ClusterView | None]:
+async def all_views(nodes: Sequence[NodeLayout], *, with_logs: bool = False) -> dict[int, ClusterView | None]:
     """Queries all nodes concurrently, and returns their views by node id."""
     views: dict[int, ClusterView | None] = {}
 
     async def ask(node: NodeLayout) -> None:
-        views[node.node_id] = await view_of(node, with_partitions=True)
+        views[node.node_id] = await view_of(node, with_partitions=True, with_logs=with_logs)
 
     async with trio.open_nursery() as nursery:
         for node in nodes:

@@ -183,16 +183,17 @@ def wipe(fault: ActiveFault) -> None:
 
 
 def _require_other_replicas(fault: ActiveFault, node_ids: Sequence[int]) -> None:
+    from raftkafka.cluster.faults.queries import views_of
+    from raftkafka.cluster.last_replicas import unprotected_partitions
     from raftkafka.cluster.security.visibility import CANNOT_CHECK
 
     view = fault.view()
     if view.may_hide_topics:
         raise ClusterError(CANNOT_CHECK)
     safe = set(view.live) - set(node_ids) - fault.affected_by_others()
-    for node_id in node_ids:
-        for partition in view.on(node_id):
-            if not safe.intersection(partition.isr):
-                raise ClusterError(f"wiping {nodes_text(node_ids)} would lose {partition.id}, which has no other healthy in-sync replica.")
+    own_views = views_of([fault.nodes.node(node_id) for node_id in safe], with_logs=True)
+    if lost := unprotected_partitions(view, node_ids, own_views):
+        raise ClusterError(f"wiping {nodes_text(node_ids)} would lose {lost[0].id}, which has no other healthy in-sync replica.")
 
 
 def _delete_partition_logs(node: NodeLayout) -> None:

@@ -22,9 +22,9 @@ TIMEOUT_S = 20.0
 REQUEST_TIMEOUT_S = 10.0
 
 
-def views_of(nodes: Sequence[NodeLayout]) -> dict[int, ClusterView | None]:
+def views_of(nodes: Sequence[NodeLayout], *, with_logs: bool = False) -> dict[int, ClusterView | None]:
     """Returns each node's view of the cluster, or None for a node that does not respond."""
-    return trio.run(all_views, nodes)
+    return trio.run(lambda: all_views(nodes, with_logs=with_logs))
 
 
 def with_admin_client(nodes: Sequence[NodeLayout], work: Callable[[ClusterClient], Awaitable[T]]) -> T:

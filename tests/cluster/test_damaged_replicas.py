@@ -17,6 +17,9 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from raftkafka.cluster.display.status import status_of
+from raftkafka.cluster.faults.command import inject
+from raftkafka.cluster.faults.plans import parse_plan
+from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.storage.record_batch import HEADER_SIZE, batches
 from raftkafka.testing import Cluster
@@ -159,6 +162,35 @@ def test_replica_whose_directory_was_moved_away_fetches_everything_again(own_clu
     cluster.start(damaged)
     cluster.wait_healed()
     assert segment.read_bytes() == (tmp_path / "moved" / segment.name).read_bytes()
+
+
+def assert_wipe_is_rejected(cluster: RealCluster, node_id: int) -> None:
+    """Neither the command nor the fault may delete the log of the topic t from this node."""
+    with pytest.raises(ClusterError, match="only live in-sync replica of 1 partition, such as t-0"):
+        cluster.wipe(node_id)
+    lines: list[str] = []
+    with pytest.raises(ClusterError, match="not every fault could be injected"):
+        inject(cluster.layout, parse_plan(f"0 ms +100 wipe n{node_id}"), say=lines.append)
+    assert "would lose t-0" in "".join(lines)
+    assert segment_of(cluster, node_id, "t").stat().st_size
+
+
+def test_wipe_does_not_count_on_a_damaged_replica(own_cluster: Start) -> None:
+    cluster = own_cluster()
+    leader, follower = with_stale_follower(cluster)
+    flip_bit_in(segment_of(cluster, leader, "t"), VALUES[10])
+    cluster.start(leader)
+    wait_until(lambda: f"Start node {follower}, which may have those records." in status_of(cluster.layout).text, what="the status")
+    assert_wipe_is_rejected(cluster, follower)
+
+
+def test_wipe_does_not_count_on_a_node_that_is_down_but_not_yet_fenced(own_cluster: Start) -> None:
+    cluster = own_cluster(node_count=5, settings={"broker.session.timeout.ms": "600000", "like.kafka": "true"})
+    admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
+    admin.create_topics([NewTopic("t", 1, replica_assignment=[[4, 5]])])["t"].result(TIMEOUT_S)
+    produce(cluster, "t", VALUES)
+    cluster.wipe(4, kill=True)
+    assert_wipe_is_rejected(cluster, 5)
 
 
 def test_status_names_the_stopped_replica_that_may_have_the_records_of_a_hole(own_cluster: Start) -> None:

@@ -67,7 +67,7 @@ class FakeNodes:
     def out_of_sync(self) -> set[int]:
         return {each for each in self.node_ids if each not in self.running or self.behind.get(each, 0) > 0}
 
-    def views_of(self, asked: Sequence[NodeLayout]) -> dict[int, ClusterView | None]:
+    def views_of(self, asked: Sequence[NodeLayout], *, with_logs: bool = False) -> dict[int, ClusterView | None]:
         self.behind = {node_id: polls - 1 for node_id, polls in self.behind.items()}
         isr = tuple(each for each in self.node_ids if each not in self.out_of_sync())
         view = ClusterView(

@@ -25,8 +25,8 @@ from raftkafka.metadata.records import (
     RemoveTopicRecord,
     TopicRecord,
 )
+from raftkafka.storage.leader_epochs import MAX_EPOCH_LAG
 
-MAX_EPOCH_LAG = 65_535
 SKIPPED_EPOCHS = 500
 """The least number of leader epochs that outdated metadata leaves out. It must stay far below `MAX_EPOCH_LAG`."""
 RECOVERED = 0

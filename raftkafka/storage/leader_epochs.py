@@ -18,6 +18,8 @@ from raftkafka.storage.checkpoints import encode_leader_epochs
 
 UNDEFINED_EPOCH = -1
 UNDEFINED_OFFSET = -1
+MAX_EPOCH_LAG = 65_535
+"""A leader epoch counts as corrupt if it is further than this beyond the last one that is known."""
 
 
 class LeaderEpochCache:

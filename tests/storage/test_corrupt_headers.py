@@ -125,6 +125,24 @@ def test_older_epoch_checkpoint_does_not_make_the_only_batch_of_the_last_epoch_c
     assert (world.log.damage.holes, world.log.latest_epoch(), world.values()) == ((), 3, [*VALUES, b"last"])
 
 
+@pytest.mark.parametrize("is_corrupt", [True, False])
+def test_last_batch_of_a_restored_log_has_a_far_higher_epoch_only_if_the_checkpoint_agrees(is_corrupt: bool) -> None:
+    source = filled(ONE_SEGMENT)
+    source.log.append_as_follower(replicated(len(VALUES), 2 if is_corrupt else 2 + (1 << 16), b"last"))
+    path, position = place_of(source, len(VALUES))
+    stop(source, "stopped")
+    if is_corrupt:
+        source.disk.overwrite_externally(path, position + 13, b"\x01")
+    world = LogWorld(ONE_SEGMENT)
+    stop(world, "stopped")
+    for restored in (path, f"{world.log.directory}/{LEADER_EPOCH_FILE}"):
+        world.disk.replace_file(restored, source.disk.read_file(restored))
+    world.restart()
+    assert world.log.latest_epoch() == (2 if is_corrupt else 2 + (1 << 16))
+    world.give_up_holes()
+    assert world.values() == (VALUES if is_corrupt else [*VALUES, b"last"])
+
+
 @pytest.mark.parametrize("field", ["length", "last offset delta"])
 def test_lookup_verifies_the_batch_before_a_gap(field: str) -> None:
     world = LogWorld(attrs.evolve(ONE_SEGMENT, index_interval_bytes=1_000))

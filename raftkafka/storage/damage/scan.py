@@ -16,7 +16,7 @@ import attrs
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.storage.batches.times import with_max_timestamp
 from raftkafka.storage.damage.holes import Hole
-from raftkafka.storage.leader_epochs import LeaderEpochCache
+from raftkafka.storage.leader_epochs import MAX_EPOCH_LAG, LeaderEpochCache
 from raftkafka.storage.record_batch import HEADER_SIZE, MAGIC, NO_EPOCH, NO_TIMESTAMP, BatchHeader, check_header, crc_matches, read_header
 from raftkafka.storage.recovery.segment_scan import BATCH_US, BYTES_PER_US, CHUNK_BYTES
 from raftkafka.storage.segment import IndexEntry, LogSegment
@@ -132,7 +132,8 @@ class SegmentScanner:
             if skips_offsets and content.end_offset < self._segment.next_offset < header.next_offset:
                 return False  # The batch would skip the recorded end of the log.
             has_valid_offset = not skips_offsets or is_within_segment or is_after_hole or self._may_have_gaps
-            return has_valid_offset and epoch >= content.last_epoch
+            has_far_epoch = content.last_epoch != NO_EPOCH and epoch - content.last_epoch > MAX_EPOCH_LAG
+            return has_valid_offset and epoch >= content.last_epoch and (self._is_confirmed(header) or not has_far_epoch)
         has_high_offset = skips_offsets and content.end_offset < following.base_offset < header.next_offset
         has_high_epoch = not self._is_confirmed(header) and max(content.last_epoch, 0) <= following.partition_leader_epoch < epoch
         # If the next batch confirms a lower epoch, an operator has joined the logs of two topics, and both parts are readable.

@@ -66,9 +66,11 @@ class RecoveryPlan:
         known = f" (at least {count} {'entry' if count == 1 else 'entries'})" if count > 0 else ", if there were any"
         return (
             f"This loses the metadata changes from offset {self.end_offset} on{known}, such as new topics, configs and leader elections. "
-            "The partitions of a lost topic are kept as stray logs, and a topic whose deletion is lost returns without its records. "
+            "The partitions of a lost topic are kept as stray logs. "
+            "A topic whose deletion is lost returns, usually without its records. "
             "If a reassignment is lost, the former replicas start empty, and the others become stray logs. "
-            "If a longer retention is lost, the brokers soon delete the records that it kept, so back up the log directories first."
+            "If a change of the retention or of cleanup.policy is lost, the brokers may soon delete the records that it kept, "
+            "so back up the log directories first."
         )
 
 

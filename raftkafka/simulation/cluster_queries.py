@@ -106,7 +106,8 @@ def can_lose_records(world: World, name: str) -> bool:
 
     That replica must be running and registered. Until it registers, the ISR describes its previous process, whose records may be lost.
     The ISR must not have a member that may have lost records already. Two such members satisfy min.insync.replicas=2, so the controller
-    could remove the intact replica without making it an eligible leader replica (KIP-966).
+    could remove the intact replica without making it an eligible leader replica (KIP-966). A node whose fsyncs fail counts as such a
+    member, because that fault ends with a power failure.
     """
     image = newest_image(world)
     if image is None:
@@ -115,8 +116,9 @@ def can_lose_records(world: World, name: str) -> bool:
     if not all_registered:  # After a restart of all nodes, the image may not even have the partitions.
         return False
     others = world.machines.keys() - {name}
-    registered = others & all_registered
-    with_unreported_loss = {machine for machine in others - registered if world.machines[machine].loss_count}
+    about_to_lose = {machine for machine in others if world.machines[machine].disk_behaviour.fail_persist is not None}
+    registered = (others & all_registered) - about_to_lose
+    with_unreported_loss = about_to_lose | {machine for machine in others - registered if world.machines[machine].loss_count}
     isrs = [set(map(machine_of, partition.isr)) for _, partition in partitions_of(image) if name in map(machine_of, partition.replicas)]
     return all(isr & registered and not isr & with_unreported_loss for isr in isrs)
 

@@ -45,11 +45,11 @@ RESTART_AFTER_MS = 700
 
 @attrs.define(kw_only=True)
 class DiskBehaviour:
-    """The latency and failures of a disk, which faults modify. `fail_persist` may return an error to fail a `Persist`."""
+    """The latency and failures of a disk, which faults modify. `fail_persist` returns the error of each `Persist`."""
 
     min_sync_us: int = 200
     mean_extra_sync_us: int = 1_500
-    fail_persist: Callable[[Persist], DiskError | None] = lambda persist: None
+    fail_persist: Callable[[Persist], DiskError] | None = None
 
 
 @attrs.frozen(kw_only=True)
@@ -493,9 +493,9 @@ class SimProcess:
         self._context.heap.after(delay_us, complete)
 
     def _persist(self, persist: Persist) -> DiskError | None:
-        error = self._machine.disk_behaviour.fail_persist(persist)
-        if error is not None:
-            return error
+        fail_persist = self._machine.disk_behaviour.fail_persist
+        if fail_persist is not None:
+            return fail_persist(persist)
         try:
             self._machine.disk.persist(persist)
         except DiskError as failure:

@@ -80,6 +80,8 @@ class LeaderFetcher:
     _session_epoch: int = INITIAL_EPOCH
     _leader_declined_session: bool = False
     _urgent: bool = False
+    _needs_full_fetch: bool = False
+    """Whether a repair needs a response before it can begin. A session would omit its partition if that has no news."""
 
     def add(self, partition: Partition) -> None:
         """Starts fetching the partition from its log end offset. Also called when its leader epoch changes."""
@@ -120,6 +122,7 @@ class LeaderFetcher:
         self._reset_session()
 
     def _reset_session(self) -> None:
+        self._needs_full_fetch = False
         self._generation += 1
         self._session_id = NO_SESSION
         self._session_epoch = INITIAL_EPOCH
@@ -140,6 +143,8 @@ class LeaderFetcher:
                 self._link_wanted = True
                 self._replicas.outputs.append(OpenLeaderLink(self.leader_id))
             return
+        if self._needs_full_fetch:
+            self._reset_session()
         for key in tuple(self._changed):
             if not self.targets[key].partition.can_ack_whole_log:
                 self._delay(key, NEVER_MS)
@@ -201,8 +206,6 @@ class LeaderFetcher:
         target.requested_offset = log.log_end_offset if refetch is None else refetch.fetch_offset(log)
         target.request_number = self._next_request
         target.in_session = True
-        # A fetch session omits a partition without news, but a damaged follower needs a response before it can begin.
-        awaits_response = refetch is not None and not refetch.has_begun
         # A log that ends too early may be a backup with an uncommitted tail, which the stored high watermark would cover.
         may_be_backup = log.damage.expected_end_offset > 0
         return FetchPartition(
@@ -214,7 +217,7 @@ class LeaderFetcher:
             current_leader_epoch=partition.leader_epoch,
             last_fetched_epoch=UNKNOWN_EPOCH if refetch is not None and refetch.has_begun else log.epochs.latest_epoch,
             log_start_offset=NO_REPLICA if partition.is_leaving or refetch is not None else log.log_start_offset,
-            high_watermark=UNKNOWN_OFFSET if awaits_response or may_be_backup else partition.high_watermark,
+            high_watermark=UNKNOWN_OFFSET if may_be_backup else partition.high_watermark,
         )
 
     def response(self, response: FetchResponseData, now_ms: int) -> None:
@@ -306,6 +309,9 @@ class LeaderFetcher:
         self._forgotten.pop(key, None)
         self._changed[key] = None
         self._urgent = True
+        refetch = self.targets[key].partition.refetch
+        if refetch is not None and not refetch.has_begun:
+            self._needs_full_fetch = True
 
     def flushed(self, key: PartitionKey) -> None:
         """Resumes fetching a partition that was waiting for its log to be flushed."""

@@ -196,6 +196,7 @@ def _restart_log(replicas: Replicas, partition: Partition, result: FetchPartitio
         disposal = _divergence(replicas, partition, max(log.log_start_offset, deleted_end_offset))
     # The high watermark jumps to the new start, which proves nothing about the records that producers wait for.
     replicas.reject_acks_from(partition, start_offset if replicas.unsafe_skips(Rule.FAIL_ACKS_ON_LOG_RESTART) else 0)
+    partition.refetch = None  # An empty log has nothing to repair.
     with partition.moving_log_bounds():
         log.truncate_fully_and_start_at(start_offset, disposal)
         log.advance_log_start(deleted_end_offset)

@@ -357,6 +357,22 @@ def test_follower_keeps_the_restored_segments_that_the_leader_has_not_got_back(g
     cluster.wait_until_healthy()
 
 
+def test_restored_log_with_a_hole_is_served_although_all_records_were_deleted() -> None:
+    cluster = DamagedCluster(properties={"log.retention.check.interval.ms": "200"})
+    for node_id in NODES:
+        cluster.log(node_id).roll()
+    backup = {segment(index): cluster.machine(2).disk.read_file(segment(index)) for index in (0, 2)}
+    cluster.delete_records(len(VALUES))
+    for node_id in reversed(NODES):
+        cluster.stop([node_id])
+        for path, data in backup.items():
+            cluster.machine(node_id).disk.replace_file(path, data)
+        cluster.start(node_id, run_ms=3_000)
+        assert not cluster.strays(node_id)
+    cluster.elect_uncleanly()
+    assert_replicas_have(cluster, [*VALUES[:4], *VALUES[8:]])
+
+
 def test_removed_follower_keeps_its_restored_segments() -> None:
     cluster = DamagedCluster(properties={"log.retention.check.interval.ms": "200"})
     backup = cluster.machine(2).disk.read_file(segment(0))

@@ -133,6 +133,10 @@ def test_every_partition_gets_an_owner_after_a_coordinator_change(seed: int) -> 
     SEARCHES["groups"].run(seed, NO_RULES)
 
 
+def test_upgrade_during_a_rebalance_assigns_again_although_the_new_member_matches_no_topic() -> None:
+    SEARCHES["groups"].run(174412685, NO_RULES)
+
+
 def test_static_member_that_restarts_during_a_background_assignment_gets_its_partitions() -> None:
     SEARCHES["groups"].run(542092402, NO_RULES)
 

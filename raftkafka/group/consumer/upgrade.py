@@ -19,7 +19,6 @@ from raftkafka.group.consumer.upgrade_plan import Upgrade, not_a_consumer_group
 from raftkafka.group.consumer_protocol import CONSUMER_PROTOCOL_TYPE
 from raftkafka.group.group_table import GroupTable, heartbeat_key, join_key, sync_key
 from raftkafka.group.modern.changes import EpochChange, TargetEpochChange
-from raftkafka.group.modern.target import metadata_hash
 from raftkafka.group.modern.values import INITIAL_GROUP_EPOCH
 from raftkafka.group.records import group_record
 
@@ -60,7 +59,8 @@ def _upgraded(table: GroupTable, classic_group: ClassicGroup) -> ConsumerDraft:
     upgrade.remove_duplicate_owners()
     draft = ConsumerDraft(upgrade.group, first=upgrade.records)
     epoch = max(classic_group.generation, INITIAL_GROUP_EPOCH)  # the group may not have completed its first rebalance
-    draft.put(EpochChange(epoch, metadata_hash(upgrade.group.topics, table.topics)), TargetEpochChange(classic_group.generation))
+    # The classic assignment may be outdated or unfinished. Without a metadata hash, the join always causes a new one.
+    draft.put(EpochChange(epoch), TargetEpochChange(classic_group.generation))
     return draft
 
 

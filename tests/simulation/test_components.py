@@ -156,6 +156,10 @@ def test_follower_may_keep_diverging_records_at_offsets_that_the_leader_has_dele
     SEARCHES["replication"].run(699487857, NO_RULES)
 
 
+def test_empty_follower_may_restart_at_the_batch_of_a_leader_that_has_missed_a_deletion() -> None:
+    SEARCHES["replication"].run(174410225, NO_RULES)
+
+
 def test_delete_records_may_succeed_while_its_topic_is_deleted() -> None:
     SEARCHES["replication"].run(227379015, NO_RULES)
 

@@ -225,13 +225,14 @@ def _starts_after(mirror: LogMirror, batch: Batch) -> bool:
 
 @invariant("D7", "applied-high-watermark-monotonic")
 def high_watermark_monotonic(before: ReplicaView, view: ReplicaView, memory: PartitionMemory) -> Breach | None:
-    """A replica's high watermark never decreases while its broker's process keeps running, except after an unclean election, or when a
-    damaged replica fetches its records again.
+    """A replica's high watermark never decreases while its broker's process keeps running, except after an unclean election, when a
+    damaged replica fetches its records again, or when an empty follower restarts at a batch that contains its log start offset.
 
     Hazard: committed records become uncommitted again, so consumers can no longer read records that they have already seen.
     Source: KAFKA-8325.
     """
-    if view.high_watermark >= before.high_watermark or memory.unclean_epoch >= 0:
+    has_restarted_empty_log = view.log_start_offset < before.log_start_offset == before.log_end_offset
+    if view.high_watermark >= before.high_watermark or memory.unclean_epoch >= 0 or has_restarted_empty_log:
         return None
     text = phrase(
         "violations.watermark-decreased", name=view.name, who=view.node_id, before=before.high_watermark, after=view.high_watermark

@@ -93,7 +93,7 @@ class Broker:
         self._persists: deque[Persist] = deque()
         self._state_timeouts: deque[tuple[int, Callable[[], None]]] = deque()
         self._registrations: dict[PartitionKey, PartitionRegistration] = {}
-        self._seen: dict[Partition, tuple[int, int, bool]] = {}
+        self._seen: dict[Partition, tuple[int, int, int, bool]] = {}
         self._unchecked: dict[PartitionKey, None] = {}
         self._state_log = ReplicaCoordinatorLog(node.manager)
         self.coordinator = ShareCoordinator(
@@ -284,8 +284,8 @@ class Broker:
         if partition.leader is not None:
             history.leads(self.node_id, partition.leader.epoch)
         history.highest_log_start[self.node_id] = max(history.highest_log_start[self.node_id], log.log_start_offset)
-        now = (high_watermark, log.recovery_point, log.offline_reason is not None)
-        old_high_watermark, old_recovery_point, was_offline = self._seen.get(partition, now)
+        now = (high_watermark, log.log_end_offset - log.log_start_offset, log.recovery_point, log.offline_reason is not None)
+        old_high_watermark, old_length, old_recovery_point, was_offline = self._seen.get(partition, now)
         self._seen[partition] = now
         if high_watermark > old_high_watermark:
             history.require_committed(
@@ -293,7 +293,8 @@ class Broker:
             )
             self._changed(key, Change.FOLLOWER_HIGH_WATERMARK if partition.leader is None else Change.LEADER_HIGH_WATERMARK)
         elif high_watermark < old_high_watermark:
-            assert history.may_have_lost_records, "D7: a high watermark went back"
+            has_restarted_empty_log = old_length == 0 and log.log_start_offset < old_high_watermark
+            assert history.may_have_lost_records or has_restarted_empty_log, "D7: a high watermark went back"
             self._changed(key, Change.HIGH_WATERMARK_DECREASE)
         if log.recovery_point > old_recovery_point:
             self._changed(key, Change.FLUSH)

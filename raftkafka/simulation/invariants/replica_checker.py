@@ -73,9 +73,11 @@ class ReplicaChecker:
     def check(self) -> None:
         """Checks the changed replicas after the node has processed an event."""
         dirty, self.dirty = self.dirty, {}
-        for partition in dirty:
+        for partition in dirty:  # Removals come first, because one event can remove a replica and create it again.
             if self._hosted.get(partition.key) is not partition:
                 self._removed(partition)
+        for partition in dirty:
+            if self._hosted.get(partition.key) is not partition:
                 continue
             replica = self._seen.get(partition)
             if replica is None:
@@ -134,7 +136,7 @@ class ReplicaChecker:
 
     def _removed(self, partition: Partition) -> None:
         """Forgets a replica that this broker no longer hosts."""
-        if self._seen.pop(partition, None) is None or partition.key in self._hosted:
+        if self._seen.pop(partition, None) is None:
             return
         memory = self._memory.partition(partition.key)
         memory.views.pop(self._node_id, None)

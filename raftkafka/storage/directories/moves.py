@@ -37,7 +37,7 @@ CHUNK_BYTES = 1 << 20
 
 @attrs.define(eq=False, kw_only=True)
 class LogMove:
-    """A move in progress. `syncing` means that the copy is being flushed. `synced` means that it was flushed when it last caught up."""
+    """A move in progress. `synced` means that the copy was flushed when it last caught up."""
 
     log: PartitionLog
     copy: PartitionLog
@@ -46,7 +46,6 @@ class LogMove:
     generation_path: str
     restart_count: int
     """The `restart_count` of the log when the copy began. No batch from before a restart belongs to the log, even below its start."""
-    syncing: bool = False
     synced: bool = False
 
     @property
@@ -54,9 +53,10 @@ class LogMove:
         """The number of offsets by which the copy lags."""
         return self.log.log_end_offset - self.copy.log_end_offset
 
-    def mark_synced(self) -> None:
-        """Records that the flush of the copy has completed."""
-        self.syncing, self.synced = False, True
+    @property
+    def needs_flush(self) -> bool:
+        """Whether the copy must be flushed before it can replace the log."""
+        return not self.synced or self.copy.recovery_point < self.log.recovery_point
 
     @property
     def place(self) -> TopicPartition:
@@ -68,6 +68,11 @@ class LogMoves:
     """The moves in progress."""
 
     def __init__(self, disk: Disk, rng: random.Random, observe: Callable[[ObservedEvent], None]) -> None:
+        self.flushing: LogMove | None = None
+        """The only move whose copy is being flushed. It may have been cancelled since.
+
+        A flush cannot be cancelled, so an operator who keeps changing the moves would otherwise queue more flushes than the disk can do.
+        """
         self._rate_bytes = LONG_MAX
         self._disk = disk
         self._rng = rng
@@ -128,6 +133,16 @@ class LogMoves:
         except DiskError as error:
             self._observe(observed("files-not-deleted", directory=move.copy.directory, reason=str(error)))
 
+    def flushed(self, move: LogMove) -> None:
+        """Records that the flush of a copy has completed."""
+        move.synced = True
+        if self.flushing is move:
+            self.flushing = None
+
+    def must_wait(self, move: LogMove) -> bool:
+        """Returns whether a copy can neither be flushed nor replace its log until the current flush has completed."""
+        return self.flushing is not None and (self.flushing is move or move.needs_flush)
+
     def next_deadline_ms(self) -> int:
         """Returns when `work` must be called next, or 0 for immediately."""
         active = [move for move in self._moves.values() if not self._awaits_flush(move)]
@@ -160,7 +175,7 @@ class LogMoves:
         return self._last_chunk_ms + self._last_chunk_bytes * 1000 // self._rate_bytes
 
     def _awaits_flush(self, move: LogMove) -> bool:
-        return move.syncing and move.lag == 0
+        return self.must_wait(move) and move.lag == 0
 
 
 def _copy_chunk(move: LogMove) -> int:

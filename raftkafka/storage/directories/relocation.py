@@ -119,6 +119,8 @@ class LogRelocation:
         """Cancels all moves to or from a failed directory. A copy of a log in that directory may hold the only remaining data, so it is
         kept.
         """
+        if self._moves.flushing is not None and self._moves.flushing.target is directory:
+            self._moves.flushing = None  # A flush that fails never completes.
         for move in list(self._moves):
             if move.target is directory:
                 self._moves.discard(move, f"{directory.path} has failed")
@@ -168,13 +170,13 @@ class LogRelocation:
 
     def _copied(self, move: LogMove) -> None:
         """Handles a copy that has caught up. The copy is flushed first, and replaces the log when it catches up again."""
-        if move.syncing:  # A busy log catches up after every append, which is more often than a disk can flush.
+        if self._moves.must_wait(move):  # A busy log catches up after every append, which is more often than a disk can flush.
             return
         try:
-            if not move.synced or move.copy.recovery_point < move.log.recovery_point:
+            if move.needs_flush:
                 plan = move.copy.plan_flush(move.copy.log_end_offset)
-                move.syncing = True
-                flush = Flush(directory=move.target, logs=[(move.copy, plan.end_offset)], done=move.mark_synced)
+                self._moves.flushing = move
+                flush = Flush(directory=move.target, logs=[(move.copy, plan.end_offset)], done=lambda: self._moves.flushed(move))
                 self._flushes.begin(flush, syncs=[*plan.syncs, move.generation_path])
             elif not existing_names(self._disk, move.target, move.place):  # A directory with this name may still be waiting for removal.
                 self._replace(move)

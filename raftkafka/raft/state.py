@@ -208,7 +208,10 @@ class RaftState:
     def truncate(self, end_offset: int) -> None:
         """Removes the entries at and after `end_offset`, because they conflict with the leader's log or its snapshot replaces them."""
         log = self.log
-        assert end_offset >= self.high_watermark, f"would drop committed entries: {end_offset} < {self.high_watermark}"
+        assert end_offset >= self.high_watermark, (
+            f"the leader's metadata log diverges at offset {end_offset}, but this node has committed the entries below "
+            f"{self.high_watermark}. If you have restored the voters from a backup, see 'Disk failures' in the manual."
+        )
         self.observe("log-truncated", end_offset=end_offset, was=log.end_offset, last_epoch=log.last_epoch)
         log.truncate(end_offset)
         if self.history.last_change >= end_offset:

@@ -104,6 +104,7 @@ def test_seed_with_a_sequel_passes(seed: int) -> None:
         pytest.param(750317364, id="a power failure, and a corrupt last stable offset in a transaction index"),
         pytest.param(750317294, id="every voter loses its metadata segment, and most had lost power"),
         pytest.param(412290730, id="a backup replaces a corrupt segment of the running leader"),
+        pytest.param(490913189, id="a corrupt marker offset in the last index entry of a restored stray log"),
     ],
 )
 def test_seed_that_once_failed(seed: int) -> None:

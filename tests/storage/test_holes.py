@@ -19,7 +19,7 @@ from raftkafka.storage.checkpoints import CLEAN_SHUTDOWN_FILE, LOG_START_OFFSET_
 from raftkafka.storage.damage.holes import Hole
 from raftkafka.storage.damage.lost_end import accept_end
 from raftkafka.storage.damage.markers import uncommitted_transactions
-from raftkafka.storage.index import decode_aborted
+from raftkafka.storage.index import decode_aborted, encode_aborted
 from raftkafka.storage.record_batch import HEADER_SIZE, ControlType, Record, batches, build_batch
 from raftkafka.storage.recovery.consistency import Expectation
 from raftkafka.storage.recovery.log_recovery import opening_log
@@ -350,6 +350,23 @@ def test_no_flipped_bit_in_an_index_entry_after_a_hole_changes_an_outcome() -> N
         assert world.give_up_holes() == [(0, 1)]
         assert read_committed(world) == expected, (position, bit)
         assert not [entry for entry in world.log.aborted_transactions(16, 28) if entry.producer_id == 7], (position, bit)
+
+
+@pytest.mark.parametrize("wrong_offset", range(4, 10))
+def test_index_entry_with_a_wrong_marker_offset_aborts_no_later_transaction(wrong_offset: int) -> None:
+    world = LogWorld(ONE_SEGMENT)
+    world.append(b"unrelated")
+    write_transaction(world, b"aborted", ControlType.ABORT, sequence=0)
+    for sequence in (1, 2):
+        write_transaction(world, b"committed", ControlType.COMMIT, sequence=sequence)
+    segment = world.log.segments[0]
+    (entry,) = segment.transaction_index.entries
+    stop(world, "stopped")
+    world.disk.flip_bit(segment.log_path, HEADER_SIZE + 8)
+    world.disk.overwrite_externally(segment.transaction_index.path, 0, encode_aborted([entry._replace(last_offset=wrong_offset)]))
+    world.restart()
+    assert world.give_up_holes() == [(0, 1)]
+    assert read_committed(world) == [b"committed", b"committed"]
 
 
 def test_restored_segments_need_not_reach_the_former_start_of_the_log() -> None:

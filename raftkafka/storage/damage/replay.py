@@ -64,7 +64,7 @@ class Replay:
                 self._load_snapshot(segment.base_offset)
             yield from self._replaying_segment(segment)
             yield SEGMENT_US
-        for entry in self._known_aborts:
+        for entry in self._plausible_aborts():
             if entry.last_offset >= intact_end_offset and (possible := self._possible_part(entry, holes)) is not None:
                 self._aborts[entry.last_offset] = _merged(possible, self._aborts.get(entry.last_offset))
         self._replace_indexes()
@@ -75,6 +75,21 @@ class Replay:
         yield from log.reloading_producers()
         log.damage.lost_commits = yield from finding_lost_commits(log.segments, log.producers)
         log.indexes_rebuilt()
+
+    def _plausible_aborts(self) -> list[AbortedTransaction]:
+        """Returns the stored entries, except those whose marker offset is corrupt.
+
+        The transaction of such an entry ends at an intact abort marker that no stored entry names.
+        """
+        unnamed_offsets = self._aborts.keys() - {entry.last_offset for entry in self._known_aborts}
+        entries = []
+        for entry in self._known_aborts:
+            marker_offsets = self._marker_offsets[entry.producer_id]
+            index = bisect_left(marker_offsets, entry.first_offset)
+            ends_earlier = index < len(marker_offsets) and marker_offsets[index] < entry.last_offset
+            if not (ends_earlier and marker_offsets[index] in unnamed_offsets):
+                entries.append(entry)
+        return entries
 
     def _possible_part(self, entry: AbortedTransaction, holes: Sequence[Hole]) -> AbortedTransaction | None:
         """Returns a stored entry from the producer's previous marker on, or None if the log has another batch in place of its marker."""

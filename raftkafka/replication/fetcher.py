@@ -206,6 +206,7 @@ class LeaderFetcher:
         target.requested_offset = log.log_end_offset if refetch is None else refetch.fetch_offset(log)
         target.request_number = self._next_request
         target.in_session = True
+        self._forgotten.pop(key, None)  # Only now, because a resumed partition can be removed again before any request lists it.
         # A log that ends too early may be a backup with an uncommitted tail, which the stored high watermark would cover.
         may_be_backup = log.damage.expected_end_offset > 0
         return FetchPartition(
@@ -306,7 +307,6 @@ class LeaderFetcher:
     def _resume(self, key: PartitionKey) -> None:
         """Ends any delay of the partition, and lists it in the next request, which is urgent."""
         self._delayed.pop(key, None)
-        self._forgotten.pop(key, None)
         self._changed[key] = None
         self._urgent = True
         refetch = self.targets[key].partition.refetch

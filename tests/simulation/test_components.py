@@ -42,6 +42,10 @@ def test_delete_records_waits_for_a_replica_that_pending_metadata_adds() -> None
     SEARCHES["replication"].run(564498985, NO_RULES)
 
 
+def test_follower_removes_a_partition_from_its_session_that_it_has_resumed_but_not_requested() -> None:
+    SEARCHES["replication"].run(408708120, NO_RULES)
+
+
 def test_replication_walk_does_not_unfence_a_broker_that_has_stopped() -> None:
     SEARCHES["replication"].run(564499946, NO_RULES)
 

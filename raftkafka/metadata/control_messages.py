@@ -105,6 +105,8 @@ class LogReport:
     """
     is_being_examined: bool = False
     """Whether the broker still scans the log, which may have more holes than it knows."""
+    has_uncommitted_hole: bool = False
+    """Whether an unaccepted hole ends above the high watermark."""
 
     @property
     def final_epoch(self) -> int:

@@ -60,6 +60,11 @@ class PartitionRegistration:
         """The replicas that cannot read some of their records."""
         return tuple(node_id for node_id, _ in self.marks) if self.marks else ()
 
+    @property
+    def intact_elr(self) -> list[NodeId]:
+        """The eligible leader replicas that are not marked as damaged."""
+        return [node_id for node_id in self.elr if node_id not in self.damaged]
+
     def must_refetch(self, node_id: NodeId) -> bool:
         """Returns whether a replica cannot join the ISR, because it is damaged and the leader is not."""
         return node_id in self.damaged and self.leader not in self.damaged

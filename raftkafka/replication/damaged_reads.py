@@ -73,10 +73,12 @@ def read_for_coordinator(replicas: Replicas, partition: Partition, offset: int, 
     return read_for_consumer(replicas, partition, offset, end_offset=log.log_end_offset, max_bytes=max_bytes)
 
 
-def describe_hole(replicas: Replicas, partition: Partition, offset: int, result: FetchPartitionResult) -> bool:
+def describe_hole(replicas: Replicas, partition: Partition, offset: int, follower_id: int, result: FetchPartitionResult) -> bool:
     """Describes the hole at `offset` to a follower. Returns false if there is none, or if the follower must wait."""
     hole = unaccepted_hole_at(partition, offset)
     if hole is None or partition.log.damage.needs_examination or not _is_marked_in_isr(replicas, partition):
+        return False
+    if hole.end_offset > partition.high_watermark and _expects_successor(replicas, partition, follower_id):
         return False
     log = partition.log
     read = log.read_empty(hole, follower_read_offset(log, offset), end_offset=hole.end_offset)
@@ -102,6 +104,16 @@ def serves_holes(replicas: Replicas, partition: Partition) -> bool:
         return False
     leader = partition.leader
     return not intact or leader is None or replicas.throttle.now_ms >= leader.elected_ms + RETURN_GRACE_MS
+
+
+def _expects_successor(replicas: Replicas, partition: Partition, follower_id: int) -> bool:
+    """Returns whether an intact member of the ELR runs, so that the controller can elect it (`controller/damage_control.py`).
+
+    A follower that has just returned may fetch before the controller has unfenced it.
+    """
+    registration = replicas.image.partition(partition.key)
+    successors = [] if registration is None else registration.intact_elr
+    return any(node_id == follower_id or replicas.is_eligible_for_isr(node_id, -1, partition.key) for node_id in successors)
 
 
 def _is_marked_in_isr(replicas: Replicas, partition: Partition) -> bool:

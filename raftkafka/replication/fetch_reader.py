@@ -172,7 +172,7 @@ def _read(
         batches = read_for_consumer(
             replicas, partition, offset, end_offset=end_offset, max_bytes=max_bytes, at_least_one_batch=at_least_one_batch
         )
-    elif log.damage.holes and describe_hole(replicas, partition, offset, result):
+    elif log.damage.holes and describe_hole(replicas, partition, offset, context.replica_id, result):
         return
     else:
         start_offset = follower_read_offset(log, offset) if log.damage.holes else offset

@@ -14,7 +14,7 @@ from raftkafka.metadata.damage_marks import Mark
 from raftkafka.replication.offset_queries import MAX_TIMESTAMP
 from raftkafka.storage.checkpoints import OFFSET_GAPS_FILE
 from raftkafka.storage.damage.state import LogDamage
-from raftkafka.storage.record_batch import HEADER_SIZE, Record, build_batch
+from raftkafka.storage.record_batch import HEADER_SIZE, Record, batches, build_batch
 from tests.simulation.damaged_cluster import DAMAGES, DIRECTORY, NODES, VALUES, DamagedCluster, overwrite, segment, shorten
 
 pytestmark = pytest.mark.slow
@@ -546,6 +546,29 @@ def test_leader_hands_over_when_its_only_copy_of_an_uncommitted_record_is_corrup
     cluster.wait(lambda: cluster.partition.leader != 1)
     assert_replicas_have(cluster, VALUES)
     assert [cluster.log(node_id).log_end_offset for node_id in NODES] == [len(VALUES)] * 3
+
+
+@pytest.mark.parametrize("restart", ["kill", "stop"])
+@pytest.mark.parametrize("is_known", [False, True], ids=["found by the follower", "found before"])
+@pytest.mark.parametrize("first_lost", [len(VALUES) - 2, len(VALUES) + 1], ids=["partly committed", "uncommitted"])
+def test_eligible_replica_takes_over_instead_of_copying_an_uncommitted_hole(first_lost: int, is_known: bool, restart: str) -> None:
+    cluster = DamagedCluster((1, 2))
+    getattr(cluster, restart)([2])
+    cluster.wait(lambda: cluster.partition.elr == (2,))
+    for _ in range(3):
+        batch = build_batch([Record(0, 1_000, None, b"uncommitted")])
+        cluster.log(1).append_as_leader(batch, leader_epoch=cluster.partition.leader_epoch, wall_ms=1_000)
+    disk = cluster.machine(1).disk
+    positions = {header.base_offset: position for position, header in batches(disk.stored_bytes(segment(2)))}
+    disk.overwrite_externally(segment(2), positions[first_lost], bytes(positions[len(VALUES) + 2] - positions[first_lost]))
+    if is_known:
+        cluster.log(1).damage.suspect("a read has found corrupt data")
+        cluster.world.run_for(10_000)
+        assert (cluster.partition.leader, cluster.partition.damaged) == (1, (1,))
+    cluster.start(2)
+    cluster.wait(lambda: cluster.partition.leader == 2)
+    committed_count = max(first_lost, len(VALUES))
+    assert_replicas_have(cluster, [*VALUES, b"uncommitted"][:committed_count])
 
 
 def test_replica_that_release_0_5_0_left_offline_in_the_metadata_returns() -> None:

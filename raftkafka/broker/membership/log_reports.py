@@ -77,4 +77,5 @@ class LogReporter:
             awaits_consent=partition.refetch is not None and partition.refetch.awaits_consent,
             recent_epochs=tuple(log.epochs.entries_from(partition.high_watermark - 1)),
             is_being_examined=log.damage.needs_examination,
+            has_uncommitted_hole=any(hole.end_offset > partition.high_watermark for hole in log.damage.unaccepted_holes),
         )

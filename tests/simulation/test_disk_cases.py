@@ -21,6 +21,7 @@ from raftkafka.simulation.disk_cases.cases import (
     Stop,
     Wait,
     Write,
+    WriteUncommitted,
 )
 from raftkafka.simulation.disk_cases.draw import draw_case, draw_outages, draw_with_deletion, draw_with_sequel
 from raftkafka.simulation.disk_cases.simulated import run_case, run_seed
@@ -191,6 +192,12 @@ def test_marker_of_the_new_leader_reuses_an_offset_whose_loss_no_node_could_noti
 
 def test_deletion_among_restored_records_ends_the_protection_of_the_others() -> None:
     run_seed(698313293)
+
+
+@pytest.mark.parametrize("seed", [44, 203, 503])
+def test_eligible_replica_replaces_a_leader_whose_uncommitted_batches_are_corrupt(seed: int) -> None:
+    assert any(isinstance(step, WriteUncommitted) and not step.isolates for step in draw_case(seed).steps)
+    run_seed(seed)
 
 
 def test_seed_repeats_its_run() -> None:

@@ -91,9 +91,12 @@ class WriteUncommitted:
 
     node_id: int
     batch_count: int
+    isolates: bool = True
+    """A leader whose ISR is below min.insync.replicas commits nothing, so it needs no isolation."""
 
     def __str__(self) -> str:
-        return f"isolate node {self.node_id}, and give it {self.batch_count} uncommitted {'batch' if self.batch_count == 1 else 'batches'}"
+        action = f"isolate node {self.node_id}, and give it" if self.isolates else f"give node {self.node_id}"
+        return f"{action} {self.batch_count} uncommitted {'batch' if self.batch_count == 1 else 'batches'}"
 
 
 @attrs.frozen(kw_only=True)

@@ -95,7 +95,8 @@ def draw_case(seed: int) -> Case:
     """Returns the case of a seed."""
     rng = random.Random(f"{seed}/stale-leaders")
     chance = rng.random()
-    for limit, situation in ((0.12, _with_stale_leaders), (0.2, _with_restored_tail), (0.28, _with_former_files)):
+    situations = {0.12: _with_stale_leaders, 0.2: _with_restored_tail, 0.28: _with_former_files, 0.31: _below_min_isr}
+    for limit, situation in situations.items():
         if chance < limit:
             return attrs.evolve(situation(_layout(seed, rng), rng), later_steps=_later_steps(rng))
     return draw_with_deletion(seed)
@@ -217,6 +218,25 @@ def _behind_running_leader(layout: Case, rng: random.Random) -> Case:
         return _case(layout, [*steps, flip, Reassign(node_ids=(other,))])
     own = Damage(node_id=other, operation=Operation.FLIP_BIT, place=Place.SEGMENT, which=_which(rng), where=rng.random())
     return _case(layout, [*steps, Stop(node_ids=(other,), shutdown=Shutdown.GRACEFUL), own, flip, Start(node_ids=(other,))])
+
+
+def _below_min_isr(layout: Case, rng: random.Random) -> Case:
+    """The followers are down, and the end of the running leader's log is corrupted. Some of it is committed, and some is not.
+
+    The follower that has stopped last is in the ELR, and returns first. Any other one would copy the hole, as the manual says.
+    """
+    leader, *followers = rng.sample(range(1, 6), rng.choice((2, 2, 3)))
+    layout = attrs.evolve(layout, node_count=5, replicas=(leader, *followers), min_isr=2, segment_bytes=rng.choice((2048, 1 << 16)))
+    steps = [*_history(layout, rng, ()), MoveLeader(node_id=leader), *_writes(rng)]
+    for node_id in followers:
+        steps += [*_stops([node_id], rng), Action.WAIT_UNTIL_HEALTHY]
+    steps.append(WriteUncommitted(node_id=leader, batch_count=rng.choice((1, 4, 12)), isolates=False))
+    for _ in range(rng.randint(1, 3)):
+        operation = rng.choice((Operation.ZERO_BLOCK, Operation.ZERO_BLOCK, Operation.FLIP_BIT))
+        steps.append(Damage(node_id=leader, operation=operation, place=Place.SEGMENT, which=0.99, where=rng.uniform(0.3, 1)))
+    for node_id in reversed(followers):
+        steps += [Start(node_ids=(node_id,)), Wait(duration_ms=rng.choice((300, 2_000)))]
+    return _case(layout, _without_power_failures(steps))
 
 
 def _before_replay(layout: Case, rng: random.Random) -> Case:

@@ -129,7 +129,8 @@ class CaseCluster:
                         self.transactional[step.producer].write()
                 self.replicas.note_write()
             case WriteUncommitted():
-                self.runtime.isolate(step.node_id)
+                if step.isolates:
+                    self.runtime.isolate(step.node_id)
                 self.replicas.uncommitted.update(self._producer.write_uncommitted() for _ in range(step.batch_count))
             case EndTransaction():
                 self.transactional[step.producer].end(commits=step.commits)

@@ -12,6 +12,9 @@ from raftkafka.simulation.machine import Machine
 from raftkafka.simulation.world import World
 from raftkafka.storage.directories.meta_properties import read_meta_properties
 
+FILES_PER_SEGMENT = 4
+"""A segment has its batches, two indexes and a producer snapshot."""
+
 
 def running_nodes(world: World) -> Iterator[tuple[str, BrokerNode]]:
     """Yields (machine name, node) for each node that has a process."""
@@ -73,6 +76,16 @@ def pending_directory_moves(world: World) -> list[str]:
             if partition is not None and partition.directory(node.config.node_id) != logs.placement.assignment(log.key):
                 found.append(f"{name} has {log.topic}-{log.partition} in {log.directory}, but the metadata names another directory")
     return found
+
+
+def flush_duration_ms(world: World) -> int:
+    """Returns how long the busiest disk needs to fsync every segment of its logs, and of the copies of their moves, once."""
+    segment_counts = [0]
+    for _, node in running_nodes(world):
+        logs = node.components.logs
+        copies = [move.copy for move in logs.moves]
+        segment_counts.append(sum(len(log.segments) for log in (*logs, *copies)))
+    return max(segment_counts) * FILES_PER_SEGMENT * world.settings.fsync_ms
 
 
 def log_start_offsets(world: World) -> dict[str, int]:

@@ -22,6 +22,7 @@ from raftkafka.simulation.checks import violations_of
 from raftkafka.simulation.cluster import SimCluster
 from raftkafka.simulation.cluster_queries import (
     all_brokers_are_unfenced,
+    flush_duration_ms,
     log_start_offsets,
     nodes_with_stale_metadata,
     pending_directory_moves,
@@ -333,6 +334,8 @@ class Run:
         if clients.reassigner is not None:
             self._finish(clients.reassigner.check(), liveness_ms, "the replica assignments could not be read")
         if clients.mover is not None:
+            # A move waits for fsyncs, and a workload that rolls segments often can leave a slow disk with minutes of them.
+            self.world.run_until(lambda: not pending_directory_moves(self.world), timeout_ms=flush_duration_ms(self.world))
             self._wait(lambda: not pending_directory_moves(self.world), "the log directory moves did not finish")
         if clients.quota_admin is not None:
             self._finish(clients.quota_admin.check(), liveness_ms, "the quotas could not be read")

@@ -490,6 +490,28 @@ def test_appends_during_the_flush_of_a_copy_start_no_further_flushes() -> None:
     assert world.found() == world.values
 
 
+def test_cancelled_moves_do_not_queue_a_flush_each() -> None:
+    """A flush cannot be cancelled, so all later fsyncs would wait for them."""
+    world = World(0)
+    world.append()
+    world.process_pending()
+    for _ in range(20):
+        world.manager.move(PLACE, "a")
+        world.manager.move(PLACE, "b")
+        world.now_ms += 1
+        world.manager.tick(world.now_ms, world.now_ms)
+    flush_count = 0
+    while started := [output for output in world.manager.drain() if isinstance(output, Persist)]:
+        for persist in started:
+            flush_count += any("-future/" in path for path in persist.syncs)
+            world.disk.persist(persist)
+            world.manager.persisted(persist.token)
+    assert flush_count == 1
+    finish_move(world)
+    assert world.where == "b"
+    assert world.found() == world.values
+
+
 @pytest.mark.parametrize("loses_power", [False, True])
 def test_moved_log_without_records_keeps_its_offsets(loses_power: bool) -> None:
     for seed in range(10):

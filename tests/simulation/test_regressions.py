@@ -611,6 +611,7 @@ def test_regression_with_fixed_plan(name: str) -> None:
         pytest.param("search", 523109615, id="a resumed broker that removes a replica and creates it again in one event"),
         pytest.param("search", 523109589, id="moves between slow disks that are cancelled faster than their copies are flushed"),
         pytest.param("search", 900210589, id="moves on slow disks that have thousands of segment files to fsync"),
+        pytest.param("search", 395922613, id="a cooperative member that gets ILLEGAL_GENERATION after a downgrade and an upgrade"),
         pytest.param("search", 312264979, id="a power failure of the last in-sync replica before any node has loaded the metadata"),
     ],
 )

@@ -49,11 +49,16 @@ class GroupMember(Member):
     _protocol: str
     _rejoin: bool = False
 
+    @property
+    def _has_generation(self) -> bool:
+        """Whether the member still belongs to a generation. Otherwise it has lost its partitions, and must not commit their offsets."""
+        return self._membership.generation >= 0
+
     async def run(self) -> None:
         while self.running:
             topic_partitions = await self._join()
             if topic_partitions is None:
-                if not self._membership.member_id:
+                if not self._has_generation:
                     self._reader.keep_only(())
                 await self._client.retry_pause()
             elif await self._apply_assignment(topic_partitions):
@@ -124,13 +129,15 @@ class GroupMember(Member):
         ]
 
     def _handle_error(self, code: int) -> None:
-        """Handles an error from the coordinator: forgets the coordinator or the member id if the code requires it, and
-        schedules a rejoin.
+        """Handles an error from the coordinator: forgets the coordinator, the member id or the generation if the code requires it,
+        and schedules a rejoin.
         """
         if code in WRONG_COORDINATOR:
             self._coordinator.forget()
         elif code in (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_INSTANCE_ID):
             self._membership.forget()
+        elif code == ErrorCode.ILLEGAL_GENERATION:
+            self._membership.generation = -1
         self._rejoin = True
 
     async def _apply_assignment(self, topic_partitions: list[TopicAndPartition]) -> bool:
@@ -178,7 +185,7 @@ class GroupMember(Member):
                 await self._leave()
                 break
         await self._commit()
-        if self._protocol == RANGE or not self._membership.member_id:
+        if self._protocol == RANGE or not self._has_generation:
             self._reader.keep_only(())
 
     async def _send_heartbeats(self, generation: int) -> None:
@@ -207,7 +214,7 @@ class GroupMember(Member):
                 self._handle_error(response.error_code)
 
     async def _commit(self) -> None:
-        error_code = await self._reader.commit() if self._membership.member_id else None
+        error_code = await self._reader.commit() if self._has_generation else None
         if error_code is not None:
             self._handle_error(error_code)
 

@@ -212,6 +212,8 @@ def _divergence(replicas: Replicas, partition: Partition, offset: int) -> Dispos
         why = "the files of the log were changed, and it diverges from the leader's log"
     elif offset < partition.high_watermark:
         why = "the leader lacks these committed records"
+    elif log.damage.is_damaged:
+        why = "the log is damaged, and the leader lacks its last records"
     elif registration is not None and registration.leader in registration.damaged:
         why = "the leader is damaged, and may have lost these records"
     else:

@@ -569,6 +569,7 @@ def test_eligible_replica_takes_over_instead_of_copying_an_uncommitted_hole(firs
     cluster.wait(lambda: cluster.partition.leader == 2)
     committed_count = max(first_lost, len(VALUES))
     assert_replicas_have(cluster, [*VALUES, b"uncommitted"][:committed_count])
+    assert b"uncommitted" in cluster.strays(1), "a producer with acks=1 has got a success for the batch after the hole"
 
 
 def test_replica_that_release_0_5_0_left_offline_in_the_metadata_returns() -> None:

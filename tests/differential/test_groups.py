@@ -6,7 +6,8 @@ import pytest
 
 from raftkafka.protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
-from tests.differential.group_sequence import PACED, TIMEOUT_MS, GroupSequence
+from raftkafka.protocol.messages.leave_group import LeaveGroupRequest, MemberIdentity
+from tests.differential.group_sequence import PACED, STABLE, TIMEOUT_MS, GroupSequence
 from tests.differential.pair import sequence
 from tests.differential.share_group_sequence import ShareGroupSequence
 
@@ -84,3 +85,31 @@ def test_regular_expression_changes_the_group_epoch_only_when_it_is_resolved(por
         pair.send(describe, 1)
         heartbeat("a", epoch, "")
         pair.send(describe, 1)
+
+
+@pytest.mark.parametrize("regex", ["nothing-.*", None])
+def test_upgrade_by_a_member_without_topics_keeps_an_outdated_assignment(ports: Ports, regex: str | None) -> None:
+    """A classic member has just left, and its partitions stay unassigned in both brokers."""
+    with sequence(ports, seed=1) as pair:
+        group = GroupSequence(pair)
+        _, stays, leaves = group.classic
+        for client in (stays, leaves):
+            group.join_classic_group(client, group.join_request(client, member_id=""), 9, replaces=False)
+            group.observe()
+        group.complete_rebalance()
+        pair.send(LeaveGroupRequest(group_id=group.group_id, members=[MemberIdentity(group_instance_id=leaves.instance_id)]), 5)
+        request = ConsumerGroupHeartbeatRequest(
+            group_id=group.group_id,
+            member_id="~a",
+            member_epoch=0,
+            rebalance_timeout_ms=TIMEOUT_MS,
+            subscribed_topic_names=[],
+            subscribed_topic_regex=regex,
+            server_assignor="range",
+            topic_partitions=[],
+        )
+        pair.send(request, 1, ignore=PACED)
+        group.joined(stays, pair.send(group.join_request(stays, member_id=stays.member_id), 9))
+        group.observe()
+        assigned = group.members[stays.member_id].target_assignment.topic_partitions
+        assert (group.group.group_state, assigned[0].partitions) == (STABLE, [0, 2])

@@ -137,7 +137,7 @@ def test_every_partition_gets_an_owner_after_a_coordinator_change(seed: int) -> 
     SEARCHES["groups"].run(seed, NO_RULES)
 
 
-def test_upgrade_during_a_rebalance_assigns_again_although_the_new_member_matches_no_topic() -> None:
+def test_group_search_avoids_the_upgrade_after_which_apache_kafka_leaves_partitions_unassigned() -> None:
     SEARCHES["groups"].run(174412685, NO_RULES)
 
 

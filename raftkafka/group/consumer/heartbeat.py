@@ -76,10 +76,7 @@ def heartbeat(
         return
     joins = request.member_epoch == JOIN_EPOCH
     table.reject_share_group(request.group_id)
-    if joins:
-        draft = open_for_join(table, request.group_id, request.instance_id)
-    else:
-        draft = ConsumerDraft(_group(table, request.group_id, "Consumer group"))
+    draft = open_for_join(table, request.group_id) if joins else ConsumerDraft(_group(table, request.group_id, "Consumer group"))
     member_id = request.member_id or id_to_text(random_id(table.rng))
     owned = None if request.topic_partitions is None else partitions_in(request.topic_partitions)
     intervals = table.consumer_intervals(request.group_id)

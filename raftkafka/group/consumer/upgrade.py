@@ -24,7 +24,7 @@ from raftkafka.group.modern.values import INITIAL_GROUP_EPOCH
 from raftkafka.group.records import group_record
 
 
-def open_for_join(table: GroupTable, group_id: str, instance_id: str | None) -> ConsumerDraft:
+def open_for_join(table: GroupTable, group_id: str) -> ConsumerDraft:
     """Returns a draft of the consumer group to join. It creates the group, or upgrades a classic group, if necessary.
 
     Raises GROUP_ID_NOT_FOUND if a classic group with members cannot be upgraded, and COORDINATOR_LOAD_IN_PROGRESS while the upgrade of a
@@ -35,12 +35,12 @@ def open_for_join(table: GroupTable, group_id: str, instance_id: str | None) -> 
         return ConsumerDraft(group)
     classic_group = table.find(group_id)
     if classic_group is not None and classic_group.state is not ClassicGroupState.EMPTY:
-        return _upgraded(table, classic_group, instance_id)
+        return _upgraded(table, classic_group)
     is_written = table.state.groups.get(group_id) is not None
     return ConsumerDraft(ConsumerGroup(group_id), first=EncodedRecords([group_record(group_id, None)]) if is_written else None)
 
 
-def _upgraded(table: GroupTable, classic_group: ClassicGroup, instance_id: str | None) -> ConsumerDraft:
+def _upgraded(table: GroupTable, classic_group: ClassicGroup) -> ConsumerDraft:
     rejection = _rejection(table, classic_group)
     if rejection:
         raise not_a_consumer_group(classic_group, rejection)
@@ -60,10 +60,7 @@ def _upgraded(table: GroupTable, classic_group: ClassicGroup, instance_id: str |
     upgrade.remove_duplicate_owners()
     draft = ConsumerDraft(upgrade.group, first=upgrade.records)
     epoch = max(classic_group.generation, INITIAL_GROUP_EPOCH)  # the group may not have completed its first rebalance
-    # The classic assignment may be outdated or unfinished. Without a metadata hash, the join causes a new one. As in Apache Kafka, a static
-    # member that only replaces itself causes none.
-    known_hash = metadata_hash(upgrade.group.topics, table.topics) if instance_id in classic_group.static_members else 0
-    draft.put(EpochChange(epoch, known_hash), TargetEpochChange(classic_group.generation))
+    draft.put(EpochChange(epoch, metadata_hash(upgrade.group.topics, table.topics)), TargetEpochChange(classic_group.generation))
     return draft
 
 

@@ -52,6 +52,7 @@ class GroupWorld:
         self.host = host
         self.counts: dict[str, int] = {}
         self.loses_responses = True
+        self.mixes_protocols = False
         self._ids: dict[str, TopicId] = {}
         self._names_by_id: dict[TopicId, str] = {}
         self._names: Collection[str] = ()
@@ -252,7 +253,9 @@ class ConsumerMember:
         request = self._request(membership.epoch)
         if self._sends_all:
             request.rebalance_timeout_ms, request.topic_partitions = REBALANCE_TIMEOUT_MS, self._owned
-            request.subscribed_topic_names = [] if self._uses_regex else topics
+            # As in Apache Kafka, a member that upgrades a rebalancing group must subscribe to something, or partitions stay unassigned.
+            has_only_regex = self._uses_regex and not self._world.mixes_protocols
+            request.subscribed_topic_names = [] if has_only_regex else topics
             request.subscribed_topic_regex = "|".join(topics) if self._uses_regex else None
         self._sends_all = False
 

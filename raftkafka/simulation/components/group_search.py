@@ -82,6 +82,7 @@ class GroupSearch:
             self._world.set_partition_count(topic, rng.randint(1, 4))
         self._groups = rng.choice((["g"], ["g"], ["g", "h"]))
         self._kinds = rng.choice(MEMBER_KINDS)
+        self._world.mixes_protocols = len(self._kinds) > 1
         self._members: list[Member] = []
         for number in range(rng.randint(1, 4)):
             instance_id = f"instance-{number}" if walk.chance(0.35) else None

@@ -191,6 +191,13 @@ class PartitionLog:
         self._flush = FlushState(min(offset, self.log_end_offset))
         self._flush.appended(self.config)
 
+    def inherit_producers(self, source: PartitionLog) -> None:
+        """Gives an empty copy the producers whose batches `source` has all deleted, because a replay of the copy would not find them."""
+        snapshot = source.producers.encode_idle_since(self.log_end_offset)
+        with _OfflineOnFailure(self):
+            producer_snapshots.restore(self._disk, self.directory, snapshot, self.log_end_offset)
+        self.producers.load(snapshot, self.log_end_offset)
+
     def take_over(self, other: PartitionLog) -> None:
         """Takes over from a log with the same records, and copies the state that cannot be derived from the records alone."""
         self.config, self.is_configured = other.config, other.is_configured

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import enum
 import struct
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
 from crc32c import crc32c
@@ -310,21 +310,12 @@ class ProducerStates:
 
     def encode(self) -> bytes:
         """Returns the content of a snapshot file. Like Apache Kafka's, it holds only the last batch of each producer."""
-        body = bytearray()
-        for entry in self._entries.values():
-            last = entry.batches[-1] if entry.batches else AppendedBatch(NO_SEQUENCE, NO_OFFSET, 0, 0)
-            body += _SNAPSHOT_ENTRY.pack(
-                entry.producer_id,
-                entry.producer_epoch,
-                last.last_sequence,
-                last.last_offset,
-                last.offset_delta,
-                entry.last_timestamp,
-                entry.coordinator_epoch,
-                entry.transaction_first_offset,
-            )
-        covered = struct.pack(">i", len(self._entries)) + body
-        return struct.pack(">hI", _SNAPSHOT_VERSION, crc32c(covered)) + covered
+        return _encode(self._entries.values())
+
+    def encode_idle_since(self, offset: int) -> bytes:
+        """Returns a snapshot of the producers whose batches are all below `offset`."""
+        idle = [entry for entry in self._entries.values() if entry.batches and entry.batches[-1].last_offset < offset]
+        return _encode([entry for entry in idle if entry.transaction_first_offset < offset])
 
     def load(self, data: bytes, end_offset: int) -> None:
         """Loads the state of the log below `end_offset` from a snapshot file. Raises `CorruptRecord` if the file is corrupt."""
@@ -357,3 +348,21 @@ class ProducerStates:
                 f"Epoch of producer {entry.producer_id} is {producer_epoch}, "
                 f"which is smaller than the last seen epoch {entry.producer_epoch}",
             )
+
+
+def _encode(entries: Collection[ProducerEntry]) -> bytes:
+    body = bytearray()
+    for entry in entries:
+        last = entry.batches[-1] if entry.batches else AppendedBatch(NO_SEQUENCE, NO_OFFSET, 0, 0)
+        body += _SNAPSHOT_ENTRY.pack(
+            entry.producer_id,
+            entry.producer_epoch,
+            last.last_sequence,
+            last.last_offset,
+            last.offset_delta,
+            entry.last_timestamp,
+            entry.coordinator_epoch,
+            entry.transaction_first_offset,
+        )
+    covered = struct.pack(">i", len(entries)) + body
+    return struct.pack(">hI", _SNAPSHOT_VERSION, crc32c(covered)) + covered

@@ -55,6 +55,10 @@ def test_compacted_log_recovers(seed: int) -> None:
     SEARCHES["log"].run(seed, NO_RULES)
 
 
+def test_moved_log_remembers_deleted_batches_after_a_kill() -> None:
+    SEARCHES["log"].run(1774, NO_RULES)
+
+
 def test_moved_log_without_records_survives_a_power_failure() -> None:
     SEARCHES["log"].run(300103563, NO_RULES)
 

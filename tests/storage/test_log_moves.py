@@ -387,6 +387,26 @@ def test_move_keeps_the_producer_state() -> None:
     assert world.log.append_as_leader(bytearray(batch), leader_epoch=0, wall_ms=1000).duplicate
 
 
+@pytest.mark.parametrize("later_batches", [0, 1, 40])
+@pytest.mark.parametrize("deletes_during_move", [False, True])
+def test_moved_log_recognizes_the_retry_of_a_deleted_batch_after_a_kill(later_batches: int, deletes_during_move: bool) -> None:
+    world = World(3)
+    batch = produced(b"once", producer_id=7, producer_epoch=0, base_sequence=0)
+    world.log.append_as_leader(bytearray(batch), leader_epoch=0, wall_ms=1000)
+    world.values.append(b"once")
+    for _ in range(later_batches):
+        world.append()
+    if not deletes_during_move:
+        world.log.advance_log_start(1)
+    world.manager.move(PLACE, "b" if world.where == "a" else "a")
+    world.log.advance_log_start(1)
+    finish_move(world)
+    assert world.moved == 1
+    world.disk.kill()
+    world.start()
+    assert world.log.append_as_leader(bytearray(batch), leader_epoch=world.epoch, wall_ms=1000).duplicate
+
+
 @pytest.mark.parametrize("failing", ["source", "target"])
 def test_move_ends_when_one_of_its_directories_fails(failing: str) -> None:
     world = World(4)

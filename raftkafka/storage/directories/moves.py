@@ -189,6 +189,8 @@ def _copy_chunk(move: LogMove) -> int:
         move.restart_count = log.restart_count
         copy.truncate_fully_and_start_at(log.first_batch_offset(), Reason.COPY)
     copy.truncate_to(max(copy.log_start_offset, matching_end_offset(log, copy)), Reason.COPY)
+    if 0 < copy.log_start_offset == copy.log_end_offset:
+        copy.inherit_producers(log)
     read = log.read(max(copy.log_end_offset, log.log_start_offset), max_bytes=CHUNK_BYTES, verify_all=True)
     for buffer in read.records:
         copy.append_as_follower(buffer)

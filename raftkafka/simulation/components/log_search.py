@@ -513,9 +513,10 @@ class LogSearch:
         require(not forgotten, "duplicates", f"the log has forgotten the deleted batches with these (producer id, offset): {forgotten}")
 
     def _last_deleted_batches(self) -> set[tuple[int, int]]:
-        """Returns the (producer id, last offset) of each producer's last batch, if it is deleted and the log still knows it."""
+        """Returns the (producer id, last offset) of each producer's last batch, if it is deleted and the producer has not expired."""
+        model = self._model
         last_batches = {(entry.producer_id, entry.batches[-1].last_offset) for entry in self._log.producers.entries if entry.batches}
-        return {(producer_id, offset) for producer_id, offset in last_batches if offset < self._model.start_offset}
+        return {(each, offset) for each, offset in last_batches if model.expired_ends.get(each, 0) <= offset < model.start_offset}
 
     def _kill_mid_step(self) -> None:
         """Kills the process between two file changes of a truncation or of the background work."""

@@ -63,6 +63,10 @@ def test_kill_may_forget_the_deleted_batch_of_an_expired_producer() -> None:
     SEARCHES["log"].run(8389, NO_RULES)
 
 
+def test_recovery_rewrites_the_snapshots_of_segments_without_producers() -> None:
+    SEARCHES["log"].run(4862, NO_RULES)
+
+
 def test_moved_log_without_records_survives_a_power_failure() -> None:
     SEARCHES["log"].run(300103563, NO_RULES)
 

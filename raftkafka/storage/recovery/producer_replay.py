@@ -41,17 +41,18 @@ def replaying_producers(
     skipped, because they are known to have no producer ids.
 
     A rebuild also calls `write_snapshot` with the base offset of each later segment, as a roll does. The next replay could otherwise start
-    before a marker that compaction has removed, and would leave its transaction open.
+    before a marker that compaction has removed, and would leave its transaction open. And once retention has deleted the earlier segments,
+    only that snapshot knows their producers.
 
     Raises `CorruptRecord` if the offsets are out of order, or if a batch that decides the state is corrupt. It reads only the headers of
     the other batches.
     """
     batch_count = 0
     for segment in segments:
-        if segment.next_offset <= start_offset or (end_offset is not None and segment.base_offset >= end_offset):
-            continue
         if rebuild_index_from is not None and segment.base_offset > start_offset:
             write_snapshot(segment.base_offset)
+        if segment.next_offset <= start_offset or (end_offset is not None and segment.base_offset >= end_offset):
+            continue
         decisive = _DecisiveBatches(segment.next_offset)
         next_offset = segment.base_offset
         for item in segment.walk_with_holes(segment.find(start_offset)[0]):

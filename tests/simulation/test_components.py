@@ -67,6 +67,10 @@ def test_recovery_rewrites_the_snapshots_of_segments_without_producers() -> None
     SEARCHES["log"].run(4862, NO_RULES)
 
 
+def test_compaction_keeps_the_start_of_an_epoch_below_the_log_start_offset() -> None:
+    SEARCHES["log"].run(8834, NO_RULES)
+
+
 def test_moved_log_without_records_survives_a_power_failure() -> None:
     SEARCHES["log"].run(300103563, NO_RULES)
 

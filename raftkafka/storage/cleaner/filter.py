@@ -110,8 +110,8 @@ class BatchFilter:
         self._new_horizon_ms = wall_ms + log.config.delete_retention_ms
         self._unsafe_drop_tombstones = Rule.KEEP_TOMBSTONES in disabled_rules
         self._log_start_offset = log.log_start_offset
-        self._last_epoch = NO_EPOCH
-        """The leader epoch of the last batch so far that reaches the log start offset."""
+        self._last_part = (NO_EPOCH, False)
+        """The leader epoch of the last batch so far, and whether that batch reaches the log start offset."""
         self._producer_batches: dict[int, tuple[int, ...]] = {}
         self._producers_without_batches: dict[int, int] = {}
         unsafe_drop_producer_batches = Rule.KEEP_PRODUCER_BATCHES in disabled_rules
@@ -125,9 +125,10 @@ class BatchFilter:
     ) -> Generator[StepCost, None, bytes]:
         """Returns the cleaned batch: the same object if it is unchanged, a rewritten batch, or empty bytes if it is removed."""
         yield StepCost(BATCH_COST_US + len(batch) // BYTES_PER_COST_US, len(batch))
-        begins_epoch = header.last_offset >= self._log_start_offset and header.partition_leader_epoch != self._last_epoch
-        if begins_epoch:
-            self._last_epoch = header.partition_leader_epoch
+        # Recovery reads the batches below the log start offset too, but a follower does not. Each must find where an epoch begins.
+        part = (header.partition_leader_epoch, header.last_offset >= self._log_start_offset)
+        begins_epoch = part != self._last_part
+        self._last_part = part
         if header.attributes & CONTROL_FLAG:
             left = self._clean_marker(batch, header, dispensable=transactions.add_control_batch(header, marker_in(batch, header)))
         elif transactions.add_data_batch(header) and header.base_offset < self._end_offset:  # The batch was aborted.

@@ -98,12 +98,8 @@ class SegmentList:
     def replace_all(self, disk: Disk, segment: LogSegment, disposal: Disposal) -> None:
         """Removes all segments, newest first, and makes this segment the only one."""
         self.version += 1
-        oldest, *later = self._segments
-        for each in reversed(later):
-            remove_segment(disk, each, disposal)
-        if later:  # A power failure that brought back only a later segment would make the log start there for good.
-            disk.fsync(later[0].log_path)
-        remove_segment(disk, oldest, disposal)
+        self._remove_after(disk, self._bases[0], disposal)
+        remove_segment(disk, self.active, disposal)
         self._segments = [segment]
         self._bases = [segment.base_offset]
         self.active = segment
@@ -111,12 +107,23 @@ class SegmentList:
     def truncate_to(self, disk: Disk, offset: int, disposal: Disposal) -> int:
         """Removes the batch that contains `offset` and all later batches, newest first. Returns the new end offset."""
         self.version += 1
-        while self.active.base_offset > offset:
-            remove_segment(disk, self._segments.pop(), disposal)
-            self._bases.pop()
-            self.active = self._segments[-1]
+        self._remove_after(disk, offset, disposal)
         truncate_segment(self.active, offset, disposal)
         return self.active.next_offset
+
+    def _remove_after(self, disk: Disk, offset: int, disposal: Disposal) -> None:
+        """Durably removes the segments that begin after `offset`, newest first.
+
+        The earlier segments may be deleted soon. A power failure that brought back only a later one would make the log start there.
+        """
+        removed = None
+        while self.active.base_offset > offset:
+            removed = self._segments.pop()
+            remove_segment(disk, removed, disposal)
+            self._bases.pop()
+            self.active = self._segments[-1]
+        if removed is not None:
+            disk.fsync(removed.log_path)
 
     def replace(self, old: Sequence[LogSegment], cleaned: LogSegment) -> None:
         """Replaces adjacent segments, whose files are already gone, with one segment."""

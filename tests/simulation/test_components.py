@@ -71,6 +71,10 @@ def test_compaction_keeps_the_start_of_an_epoch_below_the_log_start_offset() -> 
     SEARCHES["log"].run(8834, NO_RULES)
 
 
+def test_power_failure_cannot_restore_only_a_truncated_segment() -> None:
+    SEARCHES["log"].run(4917, NO_RULES)
+
+
 def test_moved_log_without_records_survives_a_power_failure() -> None:
     SEARCHES["log"].run(300103563, NO_RULES)
 

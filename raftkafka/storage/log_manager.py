@@ -699,6 +699,8 @@ class LogManager:
         self._flushes.forget(log.key)
         old = self._logs.get(log.key)
         source = self.placement.get(log.key)
+        # The high watermark that this directory has loaded may belong to a deleted topic with the same name.
+        directory.high_watermarks[TopicPartition(log.topic, log.partition)] = self._checkpoints.high_watermark(log.key)
         self._add(directory, log)
         if old is not None and source is not None:
             source.drop(old)

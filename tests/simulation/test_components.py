@@ -75,6 +75,10 @@ def test_power_failure_cannot_restore_only_a_truncated_segment() -> None:
     SEARCHES["log"].run(4917, NO_RULES)
 
 
+def test_moved_log_does_not_inherit_the_high_watermark_of_a_deleted_topic() -> None:
+    SEARCHES["replication"].run(482090439, NO_RULES)
+
+
 def test_moved_log_without_records_survives_a_power_failure() -> None:
     SEARCHES["log"].run(300103563, NO_RULES)
 

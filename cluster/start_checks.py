@@ -4,7 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from raftkafka.cluster.damage.metadata_damage import has_no_metadata, quorum_damage, rejoining_explanation, voters_of, will_rejoin
+from raftkafka.cluster.damage.metadata_damage import (
+    has_no_metadata,
+    metadata_directory,
+    quorum_damage,
+    rejoining_explanation,
+    voters_of,
+    will_rejoin,
+    would_form_former_quorum,
+)
 from raftkafka.cluster.folder.node_files import (
     has_own_data_dir,
     is_formatted_as_observer,
@@ -54,6 +62,12 @@ def require_usable_files(layout: ClusterLayout, nodes: Sequence[NodeLayout]) -> 
                 "Without a usable quorum-checkpoint file, it cannot rejoin the quorum safely. "
                 f"While the other nodes run, `{wipe}` deletes all its partitions too, and it then replicates from those nodes. "
                 "That command stops with a warning if a partition has no other in-sync replica, because its records would be lost."
+            )
+        if would_form_former_quorum(layout, node):
+            raise ClusterError(
+                f"the metadata log of node {node.node_id} is from before other controllers joined, so it would form a quorum without them. "
+                f"Move {metadata_directory(node)} away, and run the command again. The node then fetches the current metadata, and keeps "
+                "its partitions."
             )
         if is_migrating(layout.directory) and not node.properties_path.exists():
             raise ClusterError(

@@ -1,7 +1,7 @@
 """Tells from the controllers' files which of them are rejoining the quorum (`raft.rejoining`), and whether the quorum needs the operator.
 
-The files are read in full only if a voter has left a `rejoining` file or has no metadata log. Raft's modules are imported late, because
-every start passes through here.
+The files are read in full only if a voter has left a `rejoining` file, has no metadata log, or has joined later. Raft's modules are
+imported late, because every start passes through here.
 """
 
 from __future__ import annotations
@@ -15,7 +15,15 @@ import attrs
 from raftkafka.base.errors import DiskError
 from raftkafka.base.formats import NewerFormat
 from raftkafka.base.ids import NodeId
-from raftkafka.cluster.folder.node_files import has_metadata_log, has_own_data_dir, has_static_voters, log_directories, meta_of, settings_of
+from raftkafka.cluster.folder.node_files import (
+    has_metadata_log,
+    has_own_data_dir,
+    has_static_voters,
+    is_formatted_as_observer,
+    log_directories,
+    meta_of,
+    settings_of,
+)
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterLayout, NodeLayout, NodeState
 from raftkafka.cluster.process_control.processes import ProcessState, process_state
@@ -71,6 +79,26 @@ def will_rejoin(node: NodeLayout) -> bool:
     """Whether a node finds evidence of damage when it starts. Without a metadata log, it would otherwise vote as if it had never run."""
     plan = _read_files([node])
     return plan is not None and plan.voters[plan.source].distrust is not None
+
+
+def would_form_former_quorum(layout: ClusterLayout, node: NodeLayout) -> bool:
+    """Whether a restored voter knows only other restored voters, although a voter that has joined since has newer metadata.
+
+    Those nodes would elect a leader without asking the others, and the cluster would then have two histories.
+    """
+    voters = voters_of(layout)
+    if node not in voters or not any(map(is_formatted_as_observer, voters)) or not will_rejoin(node):
+        return False
+    plan = _read_files(voters)
+    if plan is None:
+        return False
+    files = {each.node_id: plan.voters[str(metadata_directory(each))] for each in voters}
+    own = files[node.node_id]
+    if own.distrust is None or own.log.end_offset < own.distrust.required_end_offset or node.node_id not in own.voter_set:
+        return False  # Such a node holds no unanimous election.
+    knows_only_restored = all(node_id in files and files[node_id].distrust is not None for node_id in own.voter_set)
+    newest_known = max(each.position for node_id, each in files.items() if node_id in own.voter_set)
+    return knows_only_restored and newest_known < plan.voters[plan.source].position
 
 
 def quorum_damage(layout: ClusterLayout) -> QuorumDamage:

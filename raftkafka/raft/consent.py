@@ -21,7 +21,7 @@ from raftkafka.raft.inspection import REJOINING_FILE, SNAPSHOT_FILE, VOTE_FILE, 
 from raftkafka.raft.messages import Entry, EntryKind
 from raftkafka.raft.rejoining import DOUBT
 from raftkafka.raft.store import encode_snapshot, write_whole_log
-from raftkafka.raft.voters import VoterSet, decode_voters
+from raftkafka.raft.voters import VoterSet
 
 BACKUP_PREFIX = "before-recovery-"
 
@@ -35,7 +35,7 @@ class RecoveryPlan:
     @property
     def source(self) -> str:
         """The directory whose readable log is the most up to date (paper 5.4.1)."""
-        return max(self.voters, key=lambda directory: (self.voters[directory].log.last_epoch, self.voters[directory].log.end_offset))
+        return max(self.voters, key=lambda directory: self.voters[directory].position)
 
     @property
     def end_offset(self) -> int:
@@ -50,10 +50,7 @@ class RecoveryPlan:
     @property
     def voter_set(self) -> VoterSet:
         """The voter set at the end of the source's log. It is empty if the static voter set applies."""
-        source = self.voters[self.source]
-        encoded = next((entry.data for entry in reversed(source.log.entries) if entry.kind is EntryKind.VOTERS), b"")
-        encoded = encoded or (source.snapshot.voters if source.snapshot is not None else b"")
-        return decode_voters(encoded) if encoded else source.initial_voters or {}
+        return self.voters[self.source].voter_set
 
     @property
     def targets(self) -> list[str]:

@@ -28,6 +28,7 @@ from raftkafka.base.ids import NodeId
 from raftkafka.raft.checkpoint import INITIAL_VOTERS_FILE, Checkpoint, read_checkpoint, stamp_of_directory, stamp_of_files
 from raftkafka.raft.effects import Snapshot
 from raftkafka.raft.frames import decode_file
+from raftkafka.raft.messages import EntryKind
 from raftkafka.raft.recovery import RecoveredLog, SegmentFile, recover_log
 from raftkafka.raft.voters import VoterSet, decode_voters
 
@@ -70,6 +71,18 @@ class Inspection:
     set_aside_names: tuple[str, ...]
     """The files that were read from where release 0.5.0 has set them aside."""
     distrust: Distrust | None
+
+    @property
+    def position(self) -> tuple[int, int]:
+        """The last epoch and the end offset, by which elections compare logs (paper 5.4.1)."""
+        return self.log.last_epoch, self.log.end_offset
+
+    @property
+    def voter_set(self) -> VoterSet:
+        """The voter set at the end of the log. It is empty if the static voter set applies."""
+        encoded = next((entry.data for entry in reversed(self.log.entries) if entry.kind is EntryKind.VOTERS), b"")
+        encoded = encoded or (self.snapshot.voters if self.snapshot is not None else b"")
+        return decode_voters(encoded) if encoded else self.initial_voters or {}
 
 
 def inspect_files(disk: Disk, directory: str) -> Inspection:

@@ -160,6 +160,30 @@ def test_nodes_start_from_a_backup_of_the_running_cluster(operator: Operator, tm
     operator.require_recovered(VALUES if len(restored) == node_count else [*VALUES, *MORE])
 
 
+@pytest.mark.parametrize(("first_count", "added_count"), [(1, 2), (2, 1)])
+def test_voters_from_before_a_scale_out_form_no_quorum_of_their_own(
+    operator: Operator, tmp_path: Path, first_count: int, added_count: int
+) -> None:
+    operator.create_cluster(first_count)
+    first_nodes = operator.nodes.node_ids
+    operator.cluster("down")
+    for node_id in first_nodes:
+        shutil.copytree(operator.data(node_id), tmp_path / str(node_id))
+    operator.up()
+    for _ in range(added_count):
+        operator.cluster("scale-out", "--roles", "broker,controller")
+    operator.layout = operator.folder.layout()
+    operator.cluster("down")
+    for node_id in first_nodes:
+        restore(tmp_path / str(node_id), operator.data(node_id))
+
+    for node_id in first_nodes:
+        assert f"Move {operator.data(node_id) / METADATA} away" in operator.up(exit_code=1)
+        (operator.data(node_id) / METADATA).rename(tmp_path / f"outdated-{node_id}")
+    operator.up()
+    operator.require_recovered()
+
+
 def test_files_that_were_moved_away_are_put_back(operator: Operator, tmp_path: Path) -> None:
     operator.create_cluster(3)
     operator.kill_all()

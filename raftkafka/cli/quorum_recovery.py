@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
+
+import attrs
 
 from raftkafka.base.errors import CorruptRecord, DiskError
 from raftkafka.base.formats import NewerFormat
+from raftkafka.base.ids import DirectoryId
 from raftkafka.cluster.damage.quorum_recovery import KEPT_FILES
 from raftkafka.cluster.layout import ClusterError
-from raftkafka.raft.consent import plan_recovery, recover
+from raftkafka.raft.consent import RecoveryPlan, plan_recovery, recover
 from raftkafka.server.disk import PosixDisk
 from raftkafka.server.main import DirectoryInUse, locked
-from raftkafka.storage.directories.meta_properties import METADATA_DIRECTORY, read_meta_properties
+from raftkafka.storage.directories.meta_properties import METADATA_DIRECTORY, MetaProperties, read_meta_properties, write_meta_properties
 
 
 def recover_directories(log_directories: Sequence[Path], *, execute: bool) -> None:
@@ -20,7 +23,7 @@ def recover_directories(log_directories: Sequence[Path], *, execute: bool) -> No
     parents = list(dict.fromkeys(path.resolve() for path in log_directories))
     disk = PosixDisk("/")
     try:
-        _require_one_cluster(disk, parents)
+        identities = _identities_in_one_cluster(disk, parents)
         with locked([str(path) for path in parents]):
             plan = plan_recovery(disk, [str(path / METADATA_DIRECTORY) for path in parents])
             for directory, files in plan.voters.items():
@@ -28,10 +31,19 @@ def recover_directories(log_directories: Sequence[Path], *, execute: bool) -> No
                 print(f"{directory}: last epoch {files.log.last_epoch}, end offset {files.log.end_offset}; {state}")
             if not plan.end_offset:
                 raise ClusterError("None of these directories has a readable metadata log. Restore one from a backup.")
+            if absent := sorted(plan.voter_set.keys() - {meta.node_id for meta in identities.values()}):
+                print(
+                    f"These voters are not among the directories: {', '.join(map(str, absent))}. If half of the voters or more have lost "
+                    "their disks, format a new directory for each with --no-initial-controllers, and name those directories too."
+                )
             if not plan.targets:
                 print("None of these logs needs a recovery.")
                 return
             print(f"The recovery continues with the log in {plan.source}. {plan.describe_loss()}")
+            for path, meta in _former_identities(plan, identities).items():
+                print(f"{path} gets the directory id of voter {meta.node_id}, in its meta.properties.")
+                if execute:
+                    write_meta_properties(disk, str(path), meta)
             if execute:
                 recover(disk, plan)
             print(f"{KEPT_FILES} Start the controllers." if execute else "No file was changed. Add --execute to accept the loss.")
@@ -41,12 +53,28 @@ def recover_directories(log_directories: Sequence[Path], *, execute: bool) -> No
         raise ClusterError("A controller is still running in one of these directories. Stop all controllers first.") from None
 
 
-def _require_one_cluster(disk: PosixDisk, parents: Sequence[Path]) -> None:
-    cluster_ids = set()
+def _identities_in_one_cluster(disk: PosixDisk, parents: Sequence[Path]) -> dict[Path, MetaProperties]:
+    """Returns the identity of each directory. Raises `ClusterError` if one has none, or if they belong to different clusters."""
+    identities = {}
     for path in parents:
         meta = read_meta_properties(disk, str(path))
         if meta is None:
             raise ClusterError(f"{path} has no meta.properties. Name the directory that contains {METADATA_DIRECTORY}.")
-        cluster_ids.add(meta.cluster_id)
+        identities[path] = meta
+    cluster_ids = {meta.cluster_id for meta in identities.values()}
     if len(cluster_ids) > 1:
         raise ClusterError(f"These directories belong to different clusters: {', '.join(sorted(cluster_ids))}.")
+    return identities
+
+
+def _former_identities(plan: RecoveryPlan, identities: Mapping[Path, MetaProperties]) -> dict[Path, MetaProperties]:
+    """Returns the identities by which the quorum knows the voters with new disks. With another directory id, they could not vote."""
+    used_ids = {meta.directory_id for meta in identities.values()}
+    former = {}
+    for path, meta in identities.items():
+        voter = plan.voter_set.get(meta.node_id)
+        is_empty = not plan.voters[str(path / METADATA_DIRECTORY)].log.end_offset
+        if is_empty and voter is not None and voter.directory_id is not None and voter.directory_id not in used_ids:
+            former[path] = attrs.evolve(meta, directory_id=DirectoryId(voter.directory_id))
+            used_ids.add(former[path].directory_id)
+    return former

@@ -284,7 +284,28 @@ def test_controllers_on_different_machines_are_recovered_from_copies(operator: O
     operator.raftkafka("recover-quorum", *copies.values(), "--execute")
     for node_id, copy in copies.items():
         restore(copy / METADATA, operator.data(node_id) / METADATA)
+        shutil.copy(copy / "meta.properties", operator.data(node_id))
         (operator.data(node_id) / CHECKPOINT).unlink()
+    operator.up()
+    operator.require_recovered()
+
+
+def test_lost_disks_of_a_majority_are_replaced_by_hand(operator: Operator) -> None:
+    operator.create_cluster(3)
+    operator.kill_all()
+    assert "not among the directories: 2, 3" in operator.raftkafka("recover-quorum", operator.data(1), "--execute")
+    for node_id in (2, 3):
+        shutil.rmtree(operator.data(node_id))
+        config = operator.layout.node(node_id).properties_path
+        operator.raftkafka(
+            "kafka-storage", "format", f"--cluster-id={operator.layout.cluster_id}", "-c", config, "--no-initial-controllers"
+        )
+    directories = [operator.data(node_id) for node_id in (1, 2, 3)]
+    new_identity = (operator.data(2) / "meta.properties").read_text()
+    operator.raftkafka("recover-quorum", *directories)
+    assert (operator.data(2) / "meta.properties").read_text() == new_identity
+
+    assert "gets the directory id of voter 2" in operator.raftkafka("recover-quorum", *directories, "--execute")
     operator.up()
     operator.require_recovered()
 

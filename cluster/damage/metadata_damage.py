@@ -143,7 +143,7 @@ def rejoining_explanation(layout: ClusterLayout, damage: QuorumDamage) -> str:
     """Says what each rejoining voter has lost, and what the quorum waits for. Returns an empty string if it waits for nothing."""
     lines = list(damage.rejoining.values())
     if damage.plan is not None:
-        lines += [f"The metadata log of node {node_id} was deleted." for node_id in damage.emptied]
+        lines += [_describe_other_disk(layout.node(node_id)) for node_id in damage.emptied]
         lines.append(_consent_explanation(layout, damage.plan))
     elif lines:
         lines.append(
@@ -179,6 +179,12 @@ def _describe(node: NodeLayout, reason: str, *, is_empty: bool) -> str:
     if reason == COPY_REASON:
         return f"Node {node.node_id} does not count as a voter yet, because {reason}."
     return f"The metadata log of node {node.node_id} is damaged: {reason}"
+
+
+def _describe_other_disk(node: NodeLayout) -> str:
+    if has_no_metadata(node):
+        return f"The metadata log of node {node.node_id} was deleted."
+    return f"Node {node.node_id} cannot vote, because the quorum knows it by the directory id of another disk."
 
 
 def _consent_explanation(layout: ClusterLayout, plan: RecoveryPlan) -> str:

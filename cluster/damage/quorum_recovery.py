@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping
+from pathlib import Path
+
+import attrs
 
 from raftkafka.base.errors import DiskError
-from raftkafka.base.ids import DirectoryId, NodeId
+from raftkafka.base.ids import NO_DIRECTORY_ID, DirectoryId, NodeId
 from raftkafka.cluster import commands
-from raftkafka.cluster.damage.metadata_damage import has_no_metadata, quorum_damage, rejoining_explanation, source_of
+from raftkafka.cluster.damage.metadata_damage import quorum_damage, rejoining_explanation, source_of, voters_of
+from raftkafka.cluster.folder.node_files import has_own_data_dir, meta_of
 from raftkafka.cluster.folder.repair import locked_cluster
 from raftkafka.cluster.layout import ClusterError, ClusterLayout
 from raftkafka.cluster.nodes import Nodes
@@ -30,7 +34,8 @@ def recover_cluster(*, name: str) -> None:
             raise ClusterError(rejoining_explanation(layout, damage))
         else:
             try:
-                _restore_identities(layout, damage.emptied, damage.plan)
+                for path, meta in former_identities(damage.plan, _identities(layout)).items():
+                    write_meta_properties(PosixDisk("/"), str(path), meta)
                 recover(PosixDisk("/"), damage.plan)
             except DiskError as error:
                 raise ClusterError(f"{error}. Remove the cause, and run the command again.") from None
@@ -39,10 +44,23 @@ def recover_cluster(*, name: str) -> None:
     commands.up(name=name, node_count=None, first_port=None)
 
 
-def _restore_identities(layout: ClusterLayout, emptied: Sequence[int], plan: RecoveryPlan) -> None:
-    """Gives each empty voter the directory id by which the quorum knows it."""
-    for node in map(layout.node, emptied):
-        voter = plan.voter_set.get(NodeId(node.node_id))
-        if voter is not None and voter.directory_id is not None and has_no_metadata(node):
-            meta = MetaProperties(node_id=NodeId(node.node_id), directory_id=DirectoryId(voter.directory_id), cluster_id=layout.cluster_id)
-            write_meta_properties(PosixDisk("/"), str(node.data_dir), meta)
+def former_identities(plan: RecoveryPlan, identities: Mapping[Path, MetaProperties]) -> dict[Path, MetaProperties]:
+    """Returns the identities by which the recovered log knows the voters that now have other disks. Without those, they cannot vote."""
+    used_ids = {meta.directory_id for meta in identities.values()}
+    former = {}
+    for path, meta in identities.items():
+        voter = plan.voter_set.get(meta.node_id)
+        is_target = str(path / METADATA_DIRECTORY) in plan.targets
+        if is_target and voter is not None and voter.directory_id is not None and voter.directory_id not in used_ids:
+            former[path] = attrs.evolve(meta, directory_id=DirectoryId(voter.directory_id))
+            used_ids.add(former[path].directory_id)
+    return former
+
+
+def _identities(layout: ClusterLayout) -> dict[Path, MetaProperties]:
+    """Returns the identity of each voter's own data directory, which may be missing."""
+    identities = {}
+    for node in filter(has_own_data_dir, voters_of(layout)):
+        unformatted = MetaProperties(node_id=NodeId(node.node_id), directory_id=NO_DIRECTORY_ID, cluster_id=layout.cluster_id)
+        identities[node.data_dir] = meta_of(node) or unformatted
+    return identities

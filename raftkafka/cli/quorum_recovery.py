@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
-
-import attrs
 
 from raftkafka.base.errors import CorruptRecord, DiskError
 from raftkafka.base.formats import NewerFormat
-from raftkafka.base.ids import DirectoryId
-from raftkafka.cluster.damage.quorum_recovery import KEPT_FILES
+from raftkafka.cluster.damage.quorum_recovery import KEPT_FILES, former_identities
 from raftkafka.cluster.layout import ClusterError
-from raftkafka.raft.consent import RecoveryPlan, plan_recovery, recover
+from raftkafka.raft.consent import plan_recovery, recover
 from raftkafka.server.disk import PosixDisk
 from raftkafka.server.main import DirectoryInUse, locked
 from raftkafka.storage.directories.meta_properties import METADATA_DIRECTORY, MetaProperties, read_meta_properties, write_meta_properties
@@ -40,7 +37,7 @@ def recover_directories(log_directories: Sequence[Path], *, execute: bool) -> No
                 print("None of these logs needs a recovery.")
                 return
             print(f"The recovery continues with the log in {plan.source}. {plan.describe_loss()}")
-            for path, meta in _former_identities(plan, identities).items():
+            for path, meta in former_identities(plan, identities).items():
                 print(f"{path} gets the directory id of voter {meta.node_id}, in its meta.properties.")
                 if execute:
                     write_meta_properties(disk, str(path), meta)
@@ -65,16 +62,3 @@ def _identities_in_one_cluster(disk: PosixDisk, parents: Sequence[Path]) -> dict
     if len(cluster_ids) > 1:
         raise ClusterError(f"These directories belong to different clusters: {', '.join(sorted(cluster_ids))}.")
     return identities
-
-
-def _former_identities(plan: RecoveryPlan, identities: Mapping[Path, MetaProperties]) -> dict[Path, MetaProperties]:
-    """Returns the identities by which the quorum knows the voters with new disks. With another directory id, they could not vote."""
-    used_ids = {meta.directory_id for meta in identities.values()}
-    former = {}
-    for path, meta in identities.items():
-        voter = plan.voter_set.get(meta.node_id)
-        is_empty = not plan.voters[str(path / METADATA_DIRECTORY)].log.end_offset
-        if is_empty and voter is not None and voter.directory_id is not None and voter.directory_id not in used_ids:
-            former[path] = attrs.evolve(meta, directory_id=DirectoryId(voter.directory_id))
-            used_ids.add(former[path].directory_id)
-    return former

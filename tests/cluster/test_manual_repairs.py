@@ -257,6 +257,21 @@ def test_recover_quorum_replaces_the_lost_disks_of_a_majority(operator: Operator
     operator.require_recovered()
 
 
+def test_recover_quorum_accepts_backups_from_before_the_disks_were_replaced(operator: Operator, tmp_path: Path) -> None:
+    operator.create_cluster(3)
+    for node_id in (2, 3):
+        shutil.copytree(operator.data(node_id), tmp_path / str(node_id))
+        operator.cluster("wipe", "--node", str(node_id))
+        operator.cluster("start", "--node", str(node_id))
+        operator.wait_until_healthy()
+    operator.cluster("down")
+    for node_id in (2, 3):
+        restore(tmp_path / str(node_id), operator.data(node_id))
+    assert "Node 2 cannot vote" in operator.up(exit_code=1)
+    operator.cluster("recover-quorum")
+    operator.require_recovered()
+
+
 def test_only_voter_without_any_entry_is_restored_from_a_backup(operator: Operator, tmp_path: Path) -> None:
     operator.create_cluster(1)
     operator.cluster("down")

@@ -116,10 +116,16 @@ def test_truncation_skips_no_marker_because_of_a_corrupt_length(added_bytes: int
     assert world.log.is_corrupt
 
 
-def test_older_epoch_checkpoint_does_not_make_the_only_batch_of_the_last_epoch_corrupt() -> None:
+@pytest.mark.parametrize("how", ["stopped", "killed"])
+def test_older_epoch_checkpoint_does_not_make_the_only_batch_of_the_last_epoch_corrupt(how: str) -> None:
     world = filled()
     world.log.append_as_follower(replicated(len(VALUES), 3, b"last"))
+    world.manager.checkpoint({KEY: world.log.log_end_offset})
     stop(world, "stopped")
+    if how == "killed":
+        world.restart()
+        world.log.damage.suspect("the next start must scan the log")
+        stop(world, how)
     world.disk.replace_file(f"{world.log.directory}/{LEADER_EPOCH_FILE}", encode_leader_epochs(world.log.epochs.entries[:-1]))
     world.restart()
     assert (world.log.damage.holes, world.log.latest_epoch(), world.values()) == ((), 3, [*VALUES, b"last"])

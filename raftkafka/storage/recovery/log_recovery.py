@@ -250,7 +250,8 @@ class _Opening:
         self._begin_scan()
         self.close_files()
         stored_end_offset = self.expected.bounds.end_offset if clean else self.recovery_point
-        if clean and self._epochs and self._epochs[-1][0] < self.expected.bounds.last_epoch:  # The shutdown did not write this file.
+        # A file that lacks the last epoch may be from a backup, and then the checkpointed offsets say nothing about it.
+        if self._epochs and self._epochs[-1][0] < self.expected.bounds.last_epoch:
             stored_end_offset = min(stored_end_offset, self._epochs[-1][1])
         stored_epochs = LeaderEpochCache(lambda: stored_end_offset)
         stored_epochs.load(self._epochs or [])

@@ -48,6 +48,10 @@ class DiskFaults:
     free_bytes: int | None = None
 
 
+_UNREACHABLE_PATH_ERRORS = (errno.ENOENT, errno.ENOTDIR, errno.ENAMETOOLONG, errno.ELOOP, errno.EACCES)
+"""The errors that describe a path, and not the state of the disk."""
+
+
 class PosixFile:
     """A `DiskFile`. It stays usable when its path or directory is renamed, and when the disk closes its descriptor to make room."""
 
@@ -235,7 +239,13 @@ class PosixDisk:
             return memoryview(mmap.mmap(file.fileno(), 0)).cast("Q")
 
     def exists(self, path: str) -> bool:
-        return os.path.lexists(self.absolute(path)) and not (self._failing and self._fails(path))
+        try:
+            os.lstat(self.absolute(path))
+        except OSError as error:
+            if error.errno in _UNREACHABLE_PATH_ERRORS:
+                return False
+            raise _disk_error(path, error) from error  # The caller would skip a file that is still there.
+        return not (self._failing and self._fails(path))
 
     def stamp(self, path: str) -> FileStamp:
         with self._accessing(path) as absolute:

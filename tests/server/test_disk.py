@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import errno
 import os
 import random
 import resource
@@ -22,6 +23,18 @@ from tests.sync_calls import before_each_sync, path_of
 @pytest.fixture
 def disk(tmp_path: Path) -> PosixDisk:
     return PosixDisk(str(tmp_path))
+
+
+def test_file_does_not_count_as_missing_after_an_io_error(disk: PosixDisk, monkeypatch: pytest.MonkeyPatch) -> None:
+    disk.replace_file("segment", b"records")
+    assert [disk.exists(path) for path in ("segment", "missing", "segment/inside", "x" * 300)] == [True, False, False, False]
+
+    def fail(path: str) -> None:
+        raise OSError(errno.EIO, os.strerror(errno.EIO))
+
+    with monkeypatch.context() as patch, pytest.raises(DiskError):
+        patch.setattr(os, "lstat", fail)
+        disk.exists("segment")
 
 
 @pytest.mark.slow

@@ -79,6 +79,10 @@ def test_moved_log_does_not_inherit_the_high_watermark_of_a_deleted_topic() -> N
     SEARCHES["replication"].run(482090439, NO_RULES)
 
 
+def test_scan_clears_the_indexes_of_an_empty_active_segment() -> None:
+    SEARCHES["log"].run(636809709, NO_RULES)
+
+
 def test_moved_log_without_records_survives_a_power_failure() -> None:
     SEARCHES["log"].run(300103563, NO_RULES)
 

@@ -48,6 +48,7 @@ class DamagedSegments(StartupScan):
         for segment in empty:
             if self.segments[-1].next_offset <= segment.base_offset == self._expected.bounds.end_offset:
                 self.segments.append(segment)  # The log had an empty active segment, which still shows where it ends.
+                segment.reindex([], [], end_offset=segment.base_offset)  # A power failure may have kept the entries of lost batches.
             else:  # The file would hide the records of its predecessor from its name on.
                 remove_segment(self._disk, segment, self._stray)
         yield from self._loading_sealed()

@@ -764,7 +764,9 @@ class PartitionLog:
                 elif segment.base_offset < end_offset or segment is self._segments.active:
                     segment.write_indexes(closing=False)
                     syncs += [path for path in segment.paths if self._disk.exists(path)]
-            syncs += producer_snapshots.paths_after(self._disk, self.directory, changed_from)
+            # `close` rewrites the snapshot at the log end offset, which may be the recovery point.
+            last_durable_snapshot = changed_from - 1 if self._is_closed else changed_from
+            syncs += producer_snapshots.paths_after(self._disk, self.directory, last_durable_snapshot)
         if self.epochs.file_is_stale:
             self._writes = (FileWrite(f"{self.directory}/{LEADER_EPOCH_FILE}", self.epochs.encode(), skip_if_directory_missing=True),)
         self._flush.planned(end_offset)

@@ -83,6 +83,10 @@ def test_scan_clears_the_indexes_of_an_empty_active_segment() -> None:
     SEARCHES["log"].run(636809709, NO_RULES)
 
 
+def test_shutdown_makes_a_snapshot_at_the_recovery_point_durable() -> None:
+    SEARCHES["log"].run(636809078, NO_RULES)
+
+
 def test_moved_log_without_records_survives_a_power_failure() -> None:
     SEARCHES["log"].run(300103563, NO_RULES)
 

@@ -66,6 +66,8 @@ def test_seed_with_a_sequel_passes(seed: int) -> None:
     "seed",
     [
         pytest.param(699487639, id="every file of the only complete replica is corrupt"),
+        pytest.param(159405579, id="the backup of a running log lacks the epoch of its last batch"),
+        pytest.param(636808764, id="a segment with another replica's uncommitted batches follows a gap"),
         pytest.param(699487741, id="restored segments that do not reach the former start"),
         pytest.param(852919490, id="a backup replaces a directory with restored segments"),
         pytest.param(3470294, id="a corrupt leader epoch above the recovery point"),

@@ -9,6 +9,7 @@ A power failure has three consequences that are the same in Apache Kafka, and th
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from itertools import pairwise
 
 from raftkafka.simulation.disk_cases.cases import TOPIC, TOPICS, TRANSACTION_STATE, Case, Shutdown
 from raftkafka.simulation.disk_cases.ledger import Logs, readable_ids
@@ -215,14 +216,17 @@ class Replicas:
     def _leaves_apparent_hole(self, node_id: int, *, before: StoredLog, after: StoredLog) -> bool:
         """Returns whether a broker may report a hole after a change, even if no record is missing from its files in the end.
 
-        It cannot know that a lost batch was empty, that a loss was once accepted, or that a gap is from a compaction. And a running broker
-        keeps a removed file open.
+        It cannot know that a lost batch was empty, that a loss was once accepted, that a gap is from a compaction, or that the batches
+        after a gap were never committed. And a running broker keeps a removed file open.
         """
         remaining_offsets = {each.base_offset for each in after.batches}
         lost = [each for each in before.batches if each.base_offset >= after.start_offset and each.base_offset not in remaining_offsets]
         has_lost_consent = bool(before.accepted_loss) and after.accepted_loss != before.accepted_loss
         has_unexplained_gaps = before.may_have_gaps and not after.may_have_gaps and bool(after.batches)
-        return has_lost_consent or has_unexplained_gaps or any(each.is_empty or self._runtime.is_running(node_id) for each in lost)
+        stored = self._read_intact_batches(node_id, TOPIC).batches
+        has_detached_tail = any(each.id in self.uncommitted and last.end_offset < each.base_offset for last, each in pairwise(stored))
+        has_lost_unseen_batch = any(each.is_empty or self._runtime.is_running(node_id) for each in lost)
+        return has_lost_consent or has_unexplained_gaps or has_detached_tail or has_lost_unseen_batch
 
     def _read(self, node_id: int, topic: str) -> StoredLog:
         log = self._read_intact_batches(node_id, topic).without(self.uncommitted)

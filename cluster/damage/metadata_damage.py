@@ -122,8 +122,10 @@ def quorum_damage(layout: ClusterLayout) -> QuorumDamage:
             emptied.append(node.node_id)
         elif distrust is not None:
             rejoining[node.node_id] = _describe(node, distrust.reason, is_empty=not files.log.end_offset)
-    has_majority = len(voters) - len(rejoining) - len(emptied) > len(voters) // 2
-    if has_majority or not (lacks_entries or emptied):
+    # A backup can name a voter that has left since, without which no election is unanimous.
+    departed_count = len(voter_set.keys() - {node.node_id for node in layout.controllers})
+    has_majority = len(voters) - len(rejoining) - len(emptied) > (len(voters) + departed_count) // 2
+    if has_majority or not (lacks_entries or emptied or departed_count):
         return QuorumDamage(rejoining=rejoining, emptied=tuple(emptied))
     # A broker that is not a voter may have entries that every voter has lost.
     sources = [node for node in layout.nodes if node in voters_of(layout) or metadata_directory(node).is_dir()]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 import attrs
@@ -34,9 +34,10 @@ def recover_cluster(*, name: str) -> None:
             raise ClusterError(rejoining_explanation(layout, damage))
         else:
             try:
-                for path, meta in former_identities(damage.plan, _identities(layout)).items():
+                former = former_identities(damage.plan, _identities(layout))
+                for path, meta in former.items():
                     write_meta_properties(PosixDisk("/"), str(path), meta)
-                recover(PosixDisk("/"), damage.plan)
+                recover(PosixDisk("/"), replacing(damage.plan, former))
             except DiskError as error:
                 raise ClusterError(f"{error}. Remove the cause, and run the command again.") from None
             print(f"The quorum continues with the log of node {source_of(layout, damage.plan).node_id}. {KEPT_FILES}")
@@ -50,11 +51,15 @@ def former_identities(plan: RecoveryPlan, identities: Mapping[Path, MetaProperti
     former = {}
     for path, meta in identities.items():
         voter = plan.voter_set.get(meta.node_id)
-        is_target = str(path / METADATA_DIRECTORY) in plan.targets
-        if is_target and voter is not None and voter.directory_id is not None and voter.directory_id not in used_ids:
+        if voter is not None and voter.directory_id is not None and voter.directory_id not in used_ids:
             former[path] = attrs.evolve(meta, directory_id=DirectoryId(voter.directory_id))
             used_ids.add(former[path].directory_id)
     return former
+
+
+def replacing(plan: RecoveryPlan, parents: Iterable[Path]) -> RecoveryPlan:
+    """Returns a plan that also rewrites the metadata logs in these directories, which get their former identities."""
+    return attrs.evolve(plan, replaced=[str(path / METADATA_DIRECTORY) for path in parents])
 
 
 def _identities(layout: ClusterLayout) -> dict[Path, MetaProperties]:

@@ -31,6 +31,8 @@ class RecoveryPlan:
     """The files of some voters, by Raft's directory."""
 
     voters: Mapping[str, Inspection]
+    replaced: Collection[str] = ()
+    """The directories that take the place of a voter's former disk, and so lack its votes."""
 
     @property
     def source(self) -> str:
@@ -55,7 +57,8 @@ class RecoveryPlan:
     @property
     def targets(self) -> list[str]:
         """The directories that get the source's log."""
-        return [directory for directory, each in self.voters.items() if each.distrust is not None or not each.log.end_offset]
+        trusted = [directory for directory, each in self.voters.items() if each.distrust is None and each.log.end_offset]
+        return [directory for directory in self.voters if directory not in trusted or directory in self.replaced]
 
     def describe_loss(self) -> str:
         """Returns a text that says what the recovery loses."""

@@ -272,6 +272,38 @@ def test_recover_quorum_accepts_backups_from_before_the_disks_were_replaced(oper
     operator.require_recovered()
 
 
+def test_recover_quorum_continues_without_a_voter_that_has_left_since_the_backup(operator: Operator, tmp_path: Path) -> None:
+    operator.create_cluster(3)
+    servers = ("--bootstrap-server", operator.layout.node(1).address)
+    operator.raftkafka("kafka-topics", *servers, "--delete", "--topic", "orders")
+    operator.raftkafka("kafka-topics", *servers, "--create", "--topic", "kept", "--replica-assignment", "1:2")
+    operator.produce(VALUES, "kept")
+    operator.cluster("down")
+    for node_id in (1, 2):
+        shutil.copytree(operator.data(node_id), tmp_path / str(node_id))
+    operator.up()
+    operator.cluster("scale-in", "--node", "3")
+    operator.cluster("down")
+    for node_id in (1, 2):
+        restore(tmp_path / str(node_id), operator.data(node_id))
+    assert "recover-quorum` restarts the cluster" in operator.up(exit_code=1)
+    operator.cluster("recover-quorum")
+    operator.require_records(VALUES, "kept")
+
+
+def test_recovery_gives_an_observer_with_the_whole_log_its_former_identity(operator: Operator) -> None:
+    operator.create_cluster(3)
+    operator.cluster("down")
+    shutil.rmtree(operator.data(3))
+    # Another directory id in an otherwise intact directory is what a replaced disk has until it is a voter again.
+    meta = operator.data(2) / "meta.properties"
+    meta.write_text(re.sub(r"directory.id=.*", "directory.id=AAAAAAAAAAAAAAAAAAABAA", meta.read_text()))
+    (operator.data(2) / CHECKPOINT).unlink()
+    assert "gets the directory id of voter 2" in operator.raftkafka("recover-quorum", operator.data(1), operator.data(2), "--execute")
+    operator.up()
+    operator.require_recovered()
+
+
 def test_only_voter_without_any_entry_is_restored_from_a_backup(operator: Operator, tmp_path: Path) -> None:
     operator.create_cluster(1)
     operator.cluster("down")

@@ -66,7 +66,6 @@ def test_seed_with_a_sequel_passes(seed: int) -> None:
     "seed",
     [
         pytest.param(699487639, id="every file of the only complete replica is corrupt"),
-        pytest.param(159405579, id="the backup of a running log lacks the epoch of its last batch"),
         pytest.param(636808764, id="a segment with another replica's uncommitted batches follows a gap"),
         pytest.param(699487741, id="restored segments that do not reach the former start"),
         pytest.param(852919490, id="a backup replaces a directory with restored segments"),
@@ -200,6 +199,14 @@ def test_deletion_among_restored_records_ends_the_protection_of_the_others() -> 
 def test_eligible_replica_replaces_a_leader_whose_uncommitted_batches_are_corrupt(seed: int) -> None:
     assert any(isinstance(step, WriteUncommitted) and not step.isolates for step in draw_case(seed).steps)
     run_seed(seed)
+
+
+def test_backup_of_a_running_log_may_lack_the_epoch_of_its_last_batch() -> None:
+    run_seed(159405579)
+
+
+def test_follower_waits_for_consent_if_a_leader_with_removed_files_starts_later() -> None:
+    run_seed(636808816)
 
 
 def test_seed_repeats_its_run() -> None:

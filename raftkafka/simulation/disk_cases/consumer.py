@@ -10,13 +10,11 @@ import attrs
 from raftkafka.base.errors import ErrorCode
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
-from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from raftkafka.simulation.disk_cases.cases import TOPIC
 from raftkafka.simulation.disk_cases.runtime import wait_until
 from raftkafka.simulation.disk_cases.stored_logs import Batch, batch_at
 from raftkafka.simulation.disk_cases.wire import Wire, error_of
 
-EARLIEST = -2
 MAX_SEEKS = 200
 """More than the offsets of any case. A corrupt base offset can make a log seem endless."""
 
@@ -64,7 +62,7 @@ class Consumer:
         if result is None or result.error_code:
             self.wire.find_leader(TOPIC)
             if result is not None and result.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
-                self._position = max(self._position, self._log_start_offset())
+                self._position = max(self._position, self.wire.log_start_offset(TOPIC))
             return self._position > before
         end_offset = self._reading.end_offset = result.last_stable_offset if self.reads_committed else result.high_watermark
         self._deliver(result)
@@ -77,11 +75,6 @@ class Consumer:
         request = FetchRequest(max_wait_ms=0, min_bytes=0, isolation_level=int(self.reads_committed), topics=topics)
         response = self.wire.send_to_leader(TOPIC, ApiKey.FETCH, request)
         return response.responses[0].partitions[0] if response is not None and response.responses else None
-
-    def _log_start_offset(self) -> int:
-        topics = [ListOffsetsTopic(name=TOPIC, partitions=[ListOffsetsPartition(partition_index=0, timestamp=EARLIEST)])]
-        response = self.wire.send_to_leader(TOPIC, ApiKey.LIST_OFFSETS, ListOffsetsRequest(replica_id=-1, topics=topics))
-        return -1 if response is None else int(response.topics[0].partitions[0].offset)
 
     def _deliver(self, result: PartitionData) -> None:
         """Takes the batches of a response, up to the first one that is incomplete or corrupt."""

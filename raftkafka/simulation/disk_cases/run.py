@@ -103,7 +103,10 @@ class CaseRun:
         """Checks that the cluster needs the consent and that a leader serves what it can, and then runs an unclean election."""
         logs, after_damage = self._replicas.read(topic), self._replicas.after_damage[topic]
         leader = self.cluster.wire.find_leader(topic)
-        starts_later = leader is not None and any(log.batches and log.start_offset < logs[leader].start_offset for log in logs.values())
+        leader_start_offset = -1 if leader is None else logs[leader].start_offset
+        if leader in self.cluster.running_with_damage:  # It may still serve the files that were removed.
+            leader_start_offset = self.cluster.wire.log_start_offset(topic)
+        starts_later = any(log.batches and log.start_offset < leader_start_offset for log in logs.values())
         lacked_by_leader = set() if leader is None else readable_ids(logs) - logs[leader].ids
         leader_may_lack_records = starts_later or not lacked_by_leader.isdisjoint(self.cluster.given_up[topic])
         intact = [each for each in self._replicas.intact(topic) if leader is not None or self._replicas.proves_its_history(each, topic)]

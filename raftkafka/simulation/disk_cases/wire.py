@@ -8,6 +8,7 @@ from typing import Any
 from raftkafka.base.errors import ErrorCode
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.framing import encode_request, read_message, read_response_header
+from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponsePartition
 from raftkafka.protocol.registry import APIS
 from raftkafka.simulation.client import VERSIONS as SIMULATOR_VERSIONS
@@ -17,6 +18,7 @@ from raftkafka.simulation.disk_cases.runtime import Runtime, wait_until
 VERSIONS: Mapping[int, int] = {**SIMULATOR_VERSIONS, ApiKey.DESCRIBE_PRODUCERS: 0, ApiKey.WRITE_TXN_MARKERS: 1, ApiKey.DESCRIBE_FAILURES: 0}
 REQUEST_TIMEOUT_MS = 5_000
 METADATA_TIMEOUT_MS = 1_000
+EARLIEST = -2
 RETRIABLE = frozenset(
     {
         ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
@@ -80,6 +82,12 @@ class Wire:
 
         wait_until(self.runtime, try_once)
         return result
+
+    def log_start_offset(self, topic: str) -> int:
+        """Returns the log start offset that the leader reports, or -1."""
+        topics = [ListOffsetsTopic(name=topic, partitions=[ListOffsetsPartition(partition_index=0, timestamp=EARLIEST)])]
+        response = self.send_to_leader(topic, ApiKey.LIST_OFFSETS, ListOffsetsRequest(replica_id=-1, topics=topics))
+        return -1 if response is None else int(response.topics[0].partitions[0].offset)
 
     def metadata(self, node_id: int) -> MetadataResponse | None:
         request = MetadataRequest(topics=[MetadataRequestTopic(name=topic) for topic in TOPICS], allow_auto_topic_creation=False)

@@ -32,9 +32,10 @@ def test_file_does_not_count_as_missing_after_an_io_error(disk: PosixDisk, monke
     def fail(path: str) -> None:
         raise OSError(errno.EIO, os.strerror(errno.EIO))
 
-    with monkeypatch.context() as patch, pytest.raises(DiskError):
+    with monkeypatch.context() as patch:
         patch.setattr(os, "lstat", fail)
-        disk.exists("segment")
+        with pytest.raises(DiskError):
+            disk.exists("segment")
 
 
 @pytest.mark.slow

@@ -16,6 +16,7 @@ from raftkafka.base.scheduler import run_to_completion
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.disk_cases.simulated_files import SimulatedFiles
 from raftkafka.storage.directories.meta_properties import MetaProperties, write_meta_properties
+from raftkafka.storage.lifecycle.loading import Generation, replace_generation
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import batches, decode_records
@@ -375,6 +376,34 @@ def test_end_of_a_missing_log_is_remembered_while_another_directory_is_offline(i
     world.disk.failing = ()
     world.start()
     assert world.log.damage.expected_end_offset == 1
+
+
+def test_copy_on_a_returning_disk_does_not_replace_the_source_that_has_continued(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = World(3)
+    world.append()
+    source, target = ("a", "b") if world.where == "a" else ("b", "a")
+    replace_generation(world.disk, world.log.directory, Generation(broker_epoch=4))
+    rename = world.disk.rename
+
+    def crash_after_swap(path: str, new_path: str) -> None:
+        rename(path, new_path)
+        if new_path == f"{target}/events-0":
+            raise Crash
+
+    world.manager.move(PLACE, target)
+    with monkeypatch.context() as patch:
+        patch.setattr(world.disk, "rename", crash_after_swap)
+        with pytest.raises(Crash):
+            finish_move(world)
+    world.disk.kill()
+    world.disk.failing = (target,)
+    world.start()
+    world.append()
+    world.shut_down(5)
+    world.disk.kill()
+    world.disk.failing = ()
+    world.start()
+    assert (world.where, world.found()) == (source, world.values)
 
 
 def test_move_keeps_the_producer_state() -> None:

@@ -129,7 +129,8 @@ def finding_replaced(
     partition 4. The name in the checkpoint files stays, or else the shorter one. A backup with the same name has the same generation as its
     original. The log with the later recorded end then stays, or else the one in its directory's checkpoint files.
 
-    A node with one directory writes no generation. Such a log stays if it was closed with a later end than the other one.
+    A node with one directory writes no generation. Such a log stays if it was closed with a later end than the other one. So does the
+    source of a move, which has then been used after a crash while the copy's directory was offline.
     """
     directories = {log.directory for log in logs}
 
@@ -141,7 +142,8 @@ def finding_replaced(
     def is_newer(key: PartitionKey, log: FoundLog, other: FoundLog) -> bool:
         earlier, later = sorted((log, other), key=lambda each: recorded_end(each.directory, key))
         ends_later = recorded_end(later.directory, key) > recorded_end(earlier.directory, key)
-        if ends_later and later.generation == Generation() and later.directory.clean and log.place == other.place:
+        is_source = later.generation == earlier.generation._replace(moves=earlier.generation.moves - 1)
+        if ends_later and (is_source or later.generation == Generation()) and later.directory.clean and log.place == other.place:
             return later is log
         return rank(key, log) > rank(key, other)
 

@@ -343,6 +343,7 @@ class ClusterClient:
         It fails at once with `once`, or if every bootstrap server has an unknown host name, fails authentication or is of another cluster.
         """
         warned = False
+        reason = ""
         while True:
             reasons: list[RequestFailed] = []
             for address in await self._candidates(broker_id):
@@ -352,10 +353,11 @@ class ClusterClient:
                     return await self._connect(address, max(0.001, deadline - trio.current_time()))
                 except RequestFailed as error:
                     reasons.append(error)
-            is_permanent = bool(reasons) and not self._versions and all(isinstance(reason, _PERMANENT) for reason in reasons)
+            if not reason or trio.current_time() < deadline:  # An attempt that the deadline has cut short says less than an earlier one.
+                reason = str(reasons[-1]) if reasons else "it is not among the live brokers"
+            is_permanent = bool(reasons) and not self._versions and all(isinstance(each, _PERMANENT) for each in reasons)
             if is_permanent or once or trio.current_time() + BACKOFF_S >= deadline:
                 what = "No broker is reachable" if broker_id is None else f"Broker {broker_id} is not reachable"
-                reason = str(reasons[-1]) if reasons else "it is not among the live brokers"
                 raise Unreachable(f"{what}: {reason.removesuffix('?').rstrip('.')}.")
             if reasons and not warned and self._on_unreachable is not None:
                 self._on_unreachable(str(reasons[-1]))

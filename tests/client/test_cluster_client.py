@@ -315,6 +315,22 @@ async def test_unreachable_cluster_reports_the_reason() -> None:
     assert reported == ["cannot connect to 127.0.0.1:1"]
 
 
+async def test_attempt_that_the_deadline_cuts_short_does_not_hide_the_reason(autojump_clock, monkeypatch: pytest.MonkeyPatch) -> None:
+    attempts = []
+
+    async def refuse_and_then_stall(host: str, port: int) -> None:
+        attempts.append(port)
+        if len(attempts) == 1:
+            raise ConnectionRefusedError
+        await trio.sleep_forever()
+
+    monkeypatch.setattr(trio, "open_tcp_stream", refuse_and_then_stall)
+    with pytest.raises(Unreachable, match="cannot connect to"):
+        async with open_cluster("127.0.0.1:1", timeout_s=1):
+            pass
+    assert len(attempts) == 2
+
+
 @pytest.mark.parametrize("text", ["", "localhost", "localhost:", "9092", "localhost:0", "localhost:99999", "a:1,b"])
 def test_invalid_bootstrap_list_is_rejected(text: str) -> None:
     with pytest.raises(ValueError):

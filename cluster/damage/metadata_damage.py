@@ -6,7 +6,7 @@ imported late, because every start passes through here.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -123,7 +123,7 @@ def quorum_damage(layout: ClusterLayout) -> QuorumDamage:
         elif distrust is not None:
             rejoining[node.node_id] = _describe(node, distrust.reason, is_empty=not files.log.end_offset)
     # A backup can name a voter that has left since, without which no election is unanimous.
-    departed_count = len(voter_set.keys() - {node.node_id for node in layout.controllers})
+    departed_count = len(_departed(layout, voter_set))
     has_majority = len(voters) - len(rejoining) - len(emptied) > (len(voters) + departed_count) // 2
     if has_majority or not (lacks_entries or emptied or departed_count):
         return QuorumDamage(rejoining=rejoining, emptied=tuple(emptied))
@@ -173,6 +173,11 @@ def source_of(layout: ClusterLayout, plan: RecoveryPlan) -> NodeLayout:
     return next(node for node in layout.nodes if str(metadata_directory(node)) == plan.source)
 
 
+def _departed(layout: ClusterLayout, voter_ids: Iterable[int]) -> list[int]:
+    """Returns the voters that are no longer controllers of the cluster."""
+    return sorted(set(voter_ids) - {node.node_id for node in layout.controllers})
+
+
 def _describe(node: NodeLayout, reason: str, *, is_empty: bool) -> str:
     from raftkafka.raft.inspection import COPY_REASON
 
@@ -195,6 +200,12 @@ def _consent_explanation(layout: ClusterLayout, plan: RecoveryPlan) -> str:
     if not plan.end_offset:
         clean = advise(layout.name, "cluster-clean")
         return f"No voter has a readable metadata log. {restore} Otherwise `{clean}` deletes the cluster with all its records."
+    departed = _departed(layout, plan.voter_set)
+    if departed and 2 * len(departed) >= len(plan.voter_set):
+        return (
+            f"The metadata is from before these voters left: {', '.join(map(str, departed))}. "
+            "The others are no majority without them, so no leader is elected. Restore a later backup."
+        )
     recover = f"`{advise(layout.name, 'recover-quorum')}` restarts the cluster with the log of node {source_of(layout, plan).node_id}."
     return f"{problem}\n{restore} Otherwise {recover}\n{plan.describe_loss()}"
 

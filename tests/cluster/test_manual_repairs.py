@@ -291,6 +291,18 @@ def test_recover_quorum_continues_without_a_voter_that_has_left_since_the_backup
     operator.require_records(VALUES, "kept")
 
 
+def test_backup_whose_other_voters_have_left_is_explained(operator: Operator, tmp_path: Path) -> None:
+    operator.create_cluster(2)
+    operator.raftkafka("kafka-topics", "--bootstrap-server", operator.layout.node(1).address, "--delete", "--topic", "orders")
+    operator.cluster("down")
+    shutil.copytree(operator.data(1), tmp_path / "backup")
+    operator.up()
+    operator.cluster("scale-in", "--node", "2")
+    operator.cluster("down")
+    restore(tmp_path / "backup", operator.data(1))
+    assert "from before these voters left: 2. The others are no majority" in operator.up(exit_code=1)
+
+
 def test_recovery_gives_an_observer_with_the_whole_log_its_former_identity(operator: Operator) -> None:
     operator.create_cluster(3)
     operator.cluster("down")

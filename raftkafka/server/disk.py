@@ -343,7 +343,7 @@ class PosixDisk:
             self._replace(write)
             self._sync_directories(write.path, sync, entry_changed=True)
         except OSError:
-            if not write.skip_if_directory_missing or os.path.isdir(os.path.dirname(self.absolute(write.path))):
+            if not write.skip_if_directory_missing or self.exists(os.path.dirname(write.path)):
                 raise
 
     def absolute(self, path: str) -> str:

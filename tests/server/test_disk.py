@@ -38,6 +38,21 @@ def test_file_does_not_count_as_missing_after_an_io_error(disk: PosixDisk, monke
             disk.exists("segment")
 
 
+def test_write_is_not_skipped_after_an_io_error_of_its_directory(disk: PosixDisk, monkeypatch: pytest.MonkeyPatch) -> None:
+    persist = Persist(0, writes=(FileWrite("log/epochs", b"0", skip_if_directory_missing=True),))
+    disk.persist(persist)
+    disk.make_dir("log")
+
+    def fail(*_: object) -> None:
+        raise OSError(errno.EIO, os.strerror(errno.EIO))
+
+    with monkeypatch.context() as patch:
+        for name in ("stat", "lstat", "pwrite"):
+            patch.setattr(os, name, fail)
+        with pytest.raises(DiskError):
+            disk.persist(persist)
+
+
 @pytest.mark.slow
 def test_files_behave_like_bytearrays_when_descriptors_are_few(tmp_path: Path) -> None:
     rng = random.Random(3)

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from pathlib import Path
 
 import attrs
 
 from raftkafka.base.errors import DiskError
-from raftkafka.base.ids import NO_DIRECTORY_ID, DirectoryId, NodeId
+from raftkafka.base.ids import NO_DIRECTORY_ID, DirectoryId, NodeId, id_to_text
 from raftkafka.cluster import commands
 from raftkafka.cluster.damage.metadata_damage import quorum_damage, rejoining_explanation, source_of, voters_of
 from raftkafka.cluster.folder.node_files import has_own_data_dir, meta_of
@@ -34,10 +34,8 @@ def recover_cluster(*, name: str) -> None:
             raise ClusterError(rejoining_explanation(layout, damage))
         else:
             try:
-                former = former_identities(damage.plan, _identities(layout))
-                for path, meta in former.items():
-                    write_meta_properties(PosixDisk("/"), str(path), meta)
-                recover(PosixDisk("/"), replacing(damage.plan, former))
+                plan = restore_identities(damage.plan, _identities(layout), execute=True)
+                recover(PosixDisk("/"), plan)
             except DiskError as error:
                 raise ClusterError(f"{error}. Remove the cause, and run the command again.") from None
             print(f"The quorum continues with the log of node {source_of(layout, damage.plan).node_id}. {KEPT_FILES}")
@@ -45,21 +43,25 @@ def recover_cluster(*, name: str) -> None:
     commands.up(name=name, node_count=None, first_port=None)
 
 
-def former_identities(plan: RecoveryPlan, identities: Mapping[Path, MetaProperties]) -> dict[Path, MetaProperties]:
-    """Returns the identities by which the recovered log knows the voters that now have other disks. Without those, they cannot vote."""
+def restore_identities(plan: RecoveryPlan, identities: Mapping[Path, MetaProperties], *, execute: bool) -> RecoveryPlan:
+    """Gives each voter that has another disk the directory id by which the recovered log knows it. Without that id, it cannot vote.
+
+    Prints each change, and makes it only with `execute`. Returns a plan that also rewrites the metadata logs of those voters.
+    """
     used_ids = {meta.directory_id for meta in identities.values()}
-    former = {}
+    replaced = []
     for path, meta in identities.items():
         voter = plan.voter_set.get(meta.node_id)
-        if voter is not None and voter.directory_id is not None and voter.directory_id not in used_ids:
-            former[path] = attrs.evolve(meta, directory_id=DirectoryId(voter.directory_id))
-            used_ids.add(former[path].directory_id)
-    return former
-
-
-def replacing(plan: RecoveryPlan, parents: Iterable[Path]) -> RecoveryPlan:
-    """Returns a plan that also rewrites the metadata logs in these directories, which get their former identities."""
-    return attrs.evolve(plan, replaced=[str(path / METADATA_DIRECTORY) for path in parents])
+        if voter is None or voter.directory_id is None or voter.directory_id in used_ids:
+            continue
+        directory_id = DirectoryId(voter.directory_id)
+        used_ids.add(directory_id)
+        replaced.append(str(path / METADATA_DIRECTORY))
+        instead = "" if meta.directory_id == NO_DIRECTORY_ID else f" instead of {id_to_text(meta.directory_id)}"
+        print(f"{path} gets the directory id of voter {meta.node_id}{instead}, in its meta.properties.")
+        if execute:
+            write_meta_properties(PosixDisk("/"), str(path), attrs.evolve(meta, directory_id=directory_id))
+    return attrs.evolve(plan, replaced=replaced)
 
 
 def _identities(layout: ClusterLayout) -> dict[Path, MetaProperties]:

@@ -7,12 +7,12 @@ from pathlib import Path
 
 from raftkafka.base.errors import CorruptRecord, DiskError
 from raftkafka.base.formats import NewerFormat
-from raftkafka.cluster.damage.quorum_recovery import KEPT_FILES, former_identities, replacing
+from raftkafka.cluster.damage.quorum_recovery import KEPT_FILES, restore_identities
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.raft.consent import plan_recovery, recover
 from raftkafka.server.disk import PosixDisk
 from raftkafka.server.main import DirectoryInUse, locked
-from raftkafka.storage.directories.meta_properties import METADATA_DIRECTORY, MetaProperties, read_meta_properties, write_meta_properties
+from raftkafka.storage.directories.meta_properties import METADATA_DIRECTORY, MetaProperties, read_meta_properties
 
 
 def recover_directories(log_directories: Sequence[Path], *, execute: bool) -> None:
@@ -33,16 +33,11 @@ def recover_directories(log_directories: Sequence[Path], *, execute: bool) -> No
                     f"These voters are not among the directories: {', '.join(map(str, absent))}. If half of the voters or more have lost "
                     "their disks, format a new directory for each with --no-initial-controllers, and name those directories too."
                 )
-            former = former_identities(plan, identities)
-            plan = replacing(plan, former)
+            plan = restore_identities(plan, identities, execute=execute)
             if not plan.targets:
                 print("None of these logs needs a recovery.")
                 return
             print(f"The recovery continues with the log in {plan.source}. {plan.describe_loss()}")
-            for path, meta in former.items():
-                print(f"{path} gets the directory id of voter {meta.node_id}, in its meta.properties.")
-                if execute:
-                    write_meta_properties(disk, str(path), meta)
             if execute:
                 recover(disk, plan)
             print(f"{KEPT_FILES} Start the controllers." if execute else "No file was changed. Add --execute to accept the loss.")

@@ -253,7 +253,7 @@ def test_recover_quorum_replaces_the_lost_disks_of_a_majority(operator: Operator
     operator.kill_all()
     shutil.rmtree(operator.layout.node(2).directory)
     assert "recover-quorum` restarts the cluster with the log of node 3" in operator.up(exit_code=1)
-    operator.cluster("recover-quorum")
+    assert "gets the directory id of voter 2, in its" in operator.cluster("recover-quorum")
     operator.require_recovered()
 
 
@@ -311,7 +311,8 @@ def test_recovery_gives_an_observer_with_the_whole_log_its_former_identity(opera
     meta = operator.data(2) / "meta.properties"
     meta.write_text(re.sub(r"directory.id=.*", "directory.id=AAAAAAAAAAAAAAAAAAABAA", meta.read_text()))
     (operator.data(2) / CHECKPOINT).unlink()
-    assert "gets the directory id of voter 2" in operator.raftkafka("recover-quorum", operator.data(1), operator.data(2), "--execute")
+    output = operator.raftkafka("recover-quorum", operator.data(1), operator.data(2), "--execute")
+    assert "gets the directory id of voter 2 instead of AAAAAAAAAAAAAAAAAAABAA" in output
     operator.up()
     operator.require_recovered()
 

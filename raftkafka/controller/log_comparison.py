@@ -42,8 +42,8 @@ def lost_offsets(reports: Reports, winner: NodeId) -> range:
 def diverging_offsets(reports: Reports, node_id: NodeId, winner: NodeId) -> range:
     """Returns the offsets of one log that may be committed, although the winner has records of a newer leader epoch instead.
 
-    They were never committed if the winner has committed a record of a newer epoch, or if the last leader had one. If the winner is empty
-    and starts after the end of the last leader's log, it may be left from before an unclean election.
+    They were never committed if the winner has a committed record of a newer epoch, or if the last leader had a record of one. If the
+    winner is empty and starts after the end of the last leader's log, it may be left from before an unclean election.
     """
     report, best = reports[node_id], reports[winner]
     *_, last_leader = reports.values()
@@ -51,13 +51,20 @@ def diverging_offsets(reports: Reports, node_id: NodeId, winner: NodeId) -> rang
         return range(report.start_offset, report.end_offset)
     start_offsets = dict(best.recent_epochs)
     committed_epoch = min(start_offsets, default=best.last_epoch)  # A broker of an earlier release reports no epochs.
-    if not max(committed_epoch, _proven_epoch(last_leader)) <= report.final_epoch < best.last_epoch:
+    proven_epoch = max(committed_epoch, _committed_epoch_of_history(reports, best.last_epoch), _proven_epoch(last_leader))
+    if not proven_epoch <= report.final_epoch < best.last_epoch:
         return range(0)
     if report.final_epoch in start_offsets:
         shared_end_offset = min(offset for epoch, offset in start_offsets.items() if epoch > report.final_epoch)
     else:
         shared_end_offset = start_offsets[committed_epoch] + 1
     return range(max(shared_end_offset, report.start_offset), max(report.end_offset, report.expected_end_offset))
+
+
+def _committed_epoch_of_history(reports: Reports, last_epoch: int) -> int:
+    """Returns the newest leader epoch below the high watermark of any log that ends in this epoch. Such logs have the same history."""
+    last_committed = [report.recent_epochs[0] for report in reports.values() if report.recent_epochs and report.last_epoch == last_epoch]
+    return max((epoch for epoch, _ in last_committed), default=-1)
 
 
 def _proven_epoch(last_leader: LogReport) -> int:

@@ -175,6 +175,7 @@ def compare(world: World, *logs: dict[str, Any]) -> None:
         (log_of((1, 4), end_offset=5), log_of((1, 2), (2, 5), end_offset=12), log_of((1, 2), end_offset=3), 2),
         (log_of((1, 3), (2, 4), end_offset=5), log_of((1, 1), (3, 5), end_offset=12), log_of((1, 1), end_offset=3), NO_NODE),
         (log_of((1, 4), end_offset=10), {"last_epoch": 2, "end_offset": 12}, log_of((1, 4), end_offset=5), 2),
+        (log_of((1, 4), end_offset=10), log_of((1, 4), (2, 5), end_offset=12), log_of((2, 6), end_offset=8), 2),
     ],
     ids=[
         "the last leader has committed the older epoch",
@@ -186,6 +187,7 @@ def compare(world: World, *logs: dict[str, Any]) -> None:
         "the logs do not diverge",
         "the newest log lacks an epoch",
         "an earlier release reports no epochs",
+        "a shorter log knows that the newer epoch is committed",
     ],
 )
 def test_diverging_logs_need_evidence(world: World, last_leader: dict, second: dict, third: dict, leader: int) -> None:

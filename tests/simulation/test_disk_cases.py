@@ -167,6 +167,10 @@ def test_replica_with_a_corrupt_batch_that_the_others_have_compacted_away_may_ne
     run_seed(427678593)
 
 
+def test_high_watermark_of_an_equal_log_proves_that_a_diverging_tail_was_never_committed() -> None:
+    run_seed(789546603)
+
+
 def test_reassignment_may_remove_records_that_have_come_back_after_the_consent() -> None:
     run_seed(526631412)
 

@@ -88,6 +88,9 @@ class Disk(Protocol):
     def boot_id(self) -> str:
         """An id that changes whenever the host reboots and may therefore have lost unsynced data. It is empty if unknown."""
 
+    def mount_id(self, path: str) -> str:
+        """Returns an id that changes when the file system of this path is mounted again, which can lose such data too. It may be empty."""
+
     def open(self, path: str, *, create: bool = False) -> DiskFile: ...
 
     def map_words(self, path: str) -> MappedWords:

@@ -29,7 +29,7 @@ import attrs
 
 from raftkafka.base.disk import Buffer, FileStamp, FileWrite, MappedWords, Persist
 from raftkafka.base.errors import DiskError
-from raftkafka.operating_system import boot_id, sync_batch, sync_file, write_buffers
+from raftkafka.operating_system import boot_id, mount_id, sync_batch, sync_file, write_buffers
 
 MAX_OPEN_FILES = 2048
 
@@ -178,6 +178,9 @@ class PosixDisk:
     @property
     def boot_id(self) -> str:
         return boot_id()
+
+    def mount_id(self, path: str) -> str:
+        return mount_id(self.absolute(path))
 
     def fail(self, directories: Sequence[str]) -> None:
         """Injects a disk failure: from now on every read and write in these directories fails. Each call replaces the previous one."""

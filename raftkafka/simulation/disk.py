@@ -278,6 +278,9 @@ class SimDisk:
     def boot_id(self) -> str:
         return f"boot {self._crashes}"
 
+    def mount_id(self, path: str) -> str:
+        return ""
+
     def open(self, path: str, *, create: bool = False) -> DiskFile:
         """Opens a file; with `create` a missing one is created (its directory must exist)."""
         self.raise_if_failed(path)

@@ -141,6 +141,17 @@ def test_every_log_directory_must_have_the_same_marker() -> None:
     assert epoch_after_restart(disk) == -1
 
 
+def test_new_mount_of_the_file_system_is_an_unclean_shutdown(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = running()
+    monkeypatch.setattr(SimDisk, "mount_id", lambda _disk, _path: "mounted again")
+    for _ in range(2):  # The second process must not take the marker that the first has renewed for a proof.
+        world.restart()
+        assert world.manager.previous_broker_epoch == -1
+    world.manager.registered(23)
+    world.restart()
+    assert world.manager.previous_broker_epoch == 23
+
+
 def test_unknown_boot_id_never_matches(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(SimDisk, "boot_id", "")
     world = running()

@@ -1,11 +1,11 @@
 """The marker that a process writes to its log directories. The next process uses it to tell whether the host has lost data, and whether
 it has the original files or a copy.
 
-A process that exits without a clean shutdown loses its unflushed data only if the host goes down too. While the host stays up, the
-operating system keeps every byte that was written. So the marker records the host's boot id and the broker epoch.
+A process that exits without a clean shutdown loses its unflushed data only if the host or the file system goes down too. Otherwise the
+operating system keeps every byte that was written. So the marker records the boot id, the mount id and the broker epoch.
 
 A killed process has lost nothing, and its replicas stay eligible to lead as after a clean shutdown (KIP-966), if all of these hold:
-- The marker in every log directory names the current boot. An unknown boot id never matches.
+- The marker in every log directory names the current boot. An unknown boot id never matches. A new mount counts as a reboot.
 - All markers name the same broker epoch, which the controller compares with the last one that it assigned.
 - The files are not a copy.
 - No directory and no fsync has failed since, because the kernel may have dropped the pages that it could not write.
@@ -32,7 +32,7 @@ Invariants
 - A copy stays marked as one until the controller has registered the broker.
 
 Format: JSON with a version. A marker with a newer version counts as missing. Releases up to 0.5.0 write no `stamps`, and ignore them.
-A marker may also lack `boundsChecksum`.
+A marker may also lack `boundsChecksum` and `mount`.
 """
 
 from __future__ import annotations
@@ -159,6 +159,7 @@ class RunningMarker:
                 stored = {
                     "version": VERSION,
                     "boot": marker.boot_id,
+                    "mount": self._disk.mount_id(directory.path),
                     "brokerEpoch": marker.broker_epoch,
                     "stopped": marker.is_stopped,
                     "copy": marker.is_copy,
@@ -176,8 +177,10 @@ class RunningMarker:
         stored = json.loads(self._disk.read_file(directory.file(RUNNING_FILE)))
         if stored["version"] != VERSION:
             raise ValueError(f"{RUNNING_FILE} has version {stored['version']}")
+        mount_id = self._disk.mount_id(directory.path)
+        is_same_mount = stored.get("mount", mount_id) == mount_id
         marker = _Marker(
-            boot_id=stored["boot"],
+            boot_id=stored["boot"] if is_same_mount else "",
             broker_epoch=int(stored["brokerEpoch"]),
             is_stopped=bool(stored.get("stopped")),
             stamps=dict(stored["stamps"]) if "stamps" in stored else None,

@@ -358,16 +358,16 @@ def boot_id() -> str:
         return _sysctl("kern.bootsessionuuid") or _sysctl("kern.boot_id")  # macOS, FreeBSD
 
 
-def mount_id(path: str) -> str:
-    """Returns an id that changes whenever the file system of this path is mounted again, or an empty string if the system has none.
+@functools.cache
+def mount_id(device: int) -> str:
+    """Returns an id that changes whenever the file system with this `st_dev` is mounted again, or an empty string if it has none.
 
     A file system that crashes, or whose disk is detached, loses its page cache without a reboot. Linux creates a directory in sysfs each
     time it mounts ext4, XFS or F2FS from a device, and does not reuse its inode. The kernel's own mount ids would differ in each container.
     """
     try:
-        device = os.stat(path).st_dev
         device_name = Path(os.readlink(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}")).name
-        return ",".join(str(entry.stat().st_ino) for entry in sorted(Path("/sys/fs").glob(f"*/{device_name}")))
+        return "".join(f" mount {entry.stat().st_ino}" for entry in sorted(Path("/sys/fs").glob(f"*/{device_name}")))
     except OSError:
         return ""
 

@@ -131,6 +131,16 @@ class Disk(Protocol):
         """Executes a `Persist`. Only the runtime calls this (the server does so in a worker thread), never a state machine."""
 
 
+def page_cache_id(disk: Disk, path: str) -> str:
+    """Returns an id that stays the same while the operating system keeps the unsynced data below this path. It is empty if unknown."""
+    return disk.boot_id + disk.mount_id(path) if disk.boot_id else ""
+
+
+def current_page_cache_ids(disk: Disk, path: str) -> set[str]:
+    """Returns the stored ids which show that no unsynced data was lost since. Releases up to 0.6.0 store only the boot id."""
+    return {page_cache_id(disk, path), disk.boot_id} - {""}
+
+
 def write_new_file(disk: Disk, path: str, data: bytes) -> None:
     """Writes a small file non-atomically. Use this only when the old content is worthless.
 

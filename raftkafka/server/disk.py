@@ -180,7 +180,10 @@ class PosixDisk:
         return boot_id()
 
     def mount_id(self, path: str) -> str:
-        return mount_id(self.absolute(path))
+        try:
+            return mount_id(os.stat(self.absolute(path)).st_dev)
+        except OSError:
+            return ""  # The access to the file that stores the id reports the error.
 
     def fail(self, directories: Sequence[str]) -> None:
         """Injects a disk failure: from now on every read and write in these directories fails. Each call replaces the previous one."""

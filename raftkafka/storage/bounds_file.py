@@ -6,9 +6,9 @@ the operating system keeps the update if the process is killed.
 
 Invariants
 - The bounds never claim more than the log's files hold. They are raised after a write, and lowered before records are removed.
-- The bounds are current only during the host boot that the file names, or together with a clean shutdown marker.
+- The bounds are current only during the boot and the mount that the file names, or together with a clean shutdown marker.
 
-Format: rows of twelve 64-bit words in the host's byte order. The first row holds `FORMAT`, a hash of the boot id, whether the file
+Format: rows of twelve 64-bit words in the host's byte order. The first row holds `FORMAT`, a hash of the `page_cache_id`, whether the file
 lists all logs, and a checksum of the other rows. Each of those holds a topic id (two words), a partition, a `LogState`, the `LogBounds`
 and the complement of `min_start_offset`. The rows of format 4 lack that complement, and those of releases 0.5.0 and 0.6.0 have only the
 first four and five of the bounds. A file in another format, or with a wrong checksum, counts as missing.
@@ -29,7 +29,7 @@ from typing import NamedTuple
 import attrs
 import xxhash
 
-from raftkafka.base.disk import Disk, MappedWords, write_new_file
+from raftkafka.base.disk import Disk, MappedWords, current_page_cache_ids, page_cache_id, write_new_file
 from raftkafka.base.ids import PartitionKey, TopicId
 
 BOUNDS_FILE = "log-bounds"
@@ -158,7 +158,7 @@ class BoundsFile:
         self._disk = disk
         self._path = path
         self._row_count = max(MIN_ROWS, 2 * len(logs))
-        data = encode_bounds(disk, logs, lists_all_logs=lists_all_logs, is_final=False)
+        data = encode_bounds(disk, path, logs, lists_all_logs=lists_all_logs, is_final=False)
         write_new_file(disk, path + _UNFINISHED_SUFFIX, data.ljust(self._row_count * _ROW.size, b"\0"))
         disk.rename(path + _UNFINISHED_SUFFIX, path)
         self._words = disk.map_words(path)
@@ -198,13 +198,14 @@ class BoundsFile:
         self._row_count *= 2
 
 
-def encode_bounds(disk: Disk, logs: Mapping[PartitionKey, RecordedLog], *, lists_all_logs: bool, is_final: bool) -> bytes:
+def encode_bounds(disk: Disk, path: str, logs: Mapping[PartitionKey, RecordedLog], *, lists_all_logs: bool, is_final: bool) -> bytes:
     """Returns the content of a file for the current boot. A final file has a checksum, so its rows must not change."""
     rows = b"".join(
         _ROW.pack(*_key_words(key), state, *bounds, _complement(bounds.min_start_offset)) for key, (state, bounds, _) in logs.items()
     )
     checksum = xxhash.xxh3_64_intdigest(rows) if is_final else 0
-    return _ROW.pack(FORMAT, _boot_hash(disk), lists_all_logs, checksum, *LogBounds(), 0) + rows
+    directory = path.rpartition("/")[0]  # The file may not exist yet.
+    return _ROW.pack(FORMAT, _hash(page_cache_id(disk, directory)), lists_all_logs, checksum, *LogBounds(), 0) + rows
 
 
 def read_bounds(disk: Disk, path: str) -> RecordedLogs | None:
@@ -214,7 +215,7 @@ def read_bounds(disk: Disk, path: str) -> RecordedLogs | None:
     if row is None or len(data) < row.size:
         return None
     rows = list(row.iter_unpack(data[: len(data) - len(data) % row.size]))
-    _, boot_hash, lists_all_logs, checksum, *_ = rows[0]
+    _, cache_hash, lists_all_logs, checksum, *_ = rows[0]
     if checksum and checksum != xxhash.xxh3_64_intdigest(data[row.size :]):
         return None
     logs = {}
@@ -225,7 +226,7 @@ def read_bounds(disk: Disk, path: str) -> RecordedLogs | None:
             bounds = LogBounds(*words[_START_OFFSET_WORD:_START_COMPLEMENT_WORD])
             is_start_confirmed = checksum != 0 or _complement(bounds.min_start_offset) in words[_START_COMPLEMENT_WORD:]
             logs[key] = RecordedLog(LogState(state), bounds, is_start_confirmed)
-    is_from_this_boot = bool(disk.boot_id) and boot_hash == _boot_hash(disk)
+    is_from_this_boot = cache_hash in map(_hash, current_page_cache_ids(disk, path))
     return RecordedLogs(logs=logs, is_from_this_boot=is_from_this_boot, lists_all_logs=lists_all_logs == 1)
 
 
@@ -242,5 +243,5 @@ def _key_words(key: PartitionKey) -> tuple[int, ...]:
     return *_TOPIC_ID.unpack(key.topic_id), key.partition
 
 
-def _boot_hash(disk: Disk) -> int:
-    return xxhash.xxh3_64_intdigest(disk.boot_id.encode())
+def _hash(cache_id: str) -> int:
+    return xxhash.xxh3_64_intdigest(cache_id.encode())

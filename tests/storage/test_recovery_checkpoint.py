@@ -84,6 +84,14 @@ def test_checkpoint_from_another_boot_is_ignored(world: LogWorld) -> None:
     assert recovery_checkpoint.find(world.disk, DIRECTORY) is None
 
 
+def test_checkpoint_from_another_mount_is_ignored(world: LogWorld, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(world.disk, "mount_id", lambda _path: "mounted")
+    fill(world)
+    assert recovery_checkpoint.find(world.disk, DIRECTORY) is not None
+    monkeypatch.setattr(world.disk, "mount_id", lambda _path: "mounted again")
+    assert recovery_checkpoint.find(world.disk, DIRECTORY) is None
+
+
 def test_torn_checkpoint_is_ignored(world: LogWorld) -> None:
     fill(world)
     before = state(world)

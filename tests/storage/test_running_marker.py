@@ -14,6 +14,7 @@ from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.base.scheduler import run_to_completion
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.simulation.disk import SimDisk
+from raftkafka.storage.bounds_file import BOUNDS_FILE, read_bounds
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.recovery.running_marker import RUNNING_FILE
 from tests.storage.log_world import DIRECTORY, LogWorld
@@ -142,14 +143,23 @@ def test_every_log_directory_must_have_the_same_marker() -> None:
 
 
 def test_new_mount_of_the_file_system_is_an_unclean_shutdown(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(SimDisk, "mount_id", lambda _disk, _path: "mounted")
     world = running()
     monkeypatch.setattr(SimDisk, "mount_id", lambda _disk, _path: "mounted again")
+    assert not read_bounds(world.disk, f"data/{BOUNDS_FILE}").is_from_this_boot
     for _ in range(2):  # The second process must not take the marker that the first has renewed for a proof.
         world.restart()
         assert world.manager.previous_broker_epoch == -1
     world.manager.registered(23)
     world.restart()
     assert world.manager.previous_broker_epoch == 23
+
+
+def test_boot_id_alone_from_an_earlier_release_matches(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = running()
+    monkeypatch.setattr(SimDisk, "mount_id", lambda _disk, _path: "mounted")
+    world.restart()
+    assert world.manager.previous_broker_epoch == 17
 
 
 def test_unknown_boot_id_never_matches(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -246,8 +246,9 @@ class LogVerification:
 
     def final_write(self, directory: LogDirectory) -> FileWrite:
         """Returns the write that makes the file durable in a graceful shutdown."""
-        data = encode_bounds(self._disk, self._rows_of(directory), lists_all_logs=self._lists_all_logs, is_final=True)
-        return FileWrite(directory.file(BOUNDS_FILE), data)
+        path = directory.file(BOUNDS_FILE)
+        data = encode_bounds(self._disk, path, self._rows_of(directory), lists_all_logs=self._lists_all_logs, is_final=True)
+        return FileWrite(path, data)
 
     def _check_end(self, directory: LogDirectory, log: PartitionLog, expected: Expectation) -> str | None:
         """Records where a log had ended if it no longer does, and returns why it may lack records at its end, or None."""

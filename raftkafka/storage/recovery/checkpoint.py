@@ -5,7 +5,7 @@ state that a scan would rebuild: its end position, leader epochs and producer st
 however long the log is. This is different from Kafka's recovery point, which covers only fsynced data and also holds after a power failure.
 
 Invariants
-- A checkpoint is valid only during the host boot that it names, and only if the running marker shows that no data was lost.
+- A checkpoint is valid only during the boot and the mount that it names, and only if the running marker shows that no data was lost.
 - The index files have all entries before the checkpoint, and all earlier segments are complete.
 - The checkpoint is deleted before any data that it covers is truncated or replaced. Neither writing nor deleting it needs an fsync, because
   a power failure also ends the boot that it names.
@@ -20,7 +20,7 @@ import attrs
 import msgpack
 from crc32c import crc32c
 
-from raftkafka.base.disk import Disk, write_new_file
+from raftkafka.base.disk import Disk, current_page_cache_ids, page_cache_id, write_new_file
 
 FILE_NAME = "landmark"
 VERSION = 2
@@ -47,20 +47,20 @@ class RecoveryCheckpoint:
 def write(disk: Disk, directory: str, checkpoint: RecoveryCheckpoint) -> None:
     """Writes the checkpoint, replacing the previous one."""
     fields = (checkpoint.base_offset, checkpoint.position, checkpoint.end_offset, checkpoint.epochs, checkpoint.producers)
-    body = msgpack.packb((disk.boot_id, *fields))
+    body = msgpack.packb((page_cache_id(disk, directory), *fields))
     write_new_file(disk, _path(directory), msgpack.packb((VERSION, crc32c(body), body)))
 
 
 def find(disk: Disk, directory: str) -> RecoveryCheckpoint | None:
-    """Returns the log's checkpoint if it is valid and was written during the current boot."""
-    if not disk.boot_id or not disk.exists(_path(directory)):
+    """Returns the log's checkpoint if it is valid and was written during the current boot and mount."""
+    if not disk.exists(_path(directory)):
         return None
     try:
         version, checksum, body = msgpack.unpackb(disk.read_file(_path(directory)))
         if version != VERSION or checksum != crc32c(body):
             return None
-        boot, base_offset, position, end_offset, epochs, producers = msgpack.unpackb(body)
-        if boot != disk.boot_id:
+        cache_id, base_offset, position, end_offset, epochs, producers = msgpack.unpackb(body)
+        if cache_id not in current_page_cache_ids(disk, directory):
             return None
         return RecoveryCheckpoint(
             base_offset=base_offset,

@@ -2,7 +2,7 @@
 it has the original files or a copy.
 
 A process that exits without a clean shutdown loses its unflushed data only if the host or the file system goes down too. Otherwise the
-operating system keeps every byte that was written. So the marker records the boot id, the mount id and the broker epoch.
+operating system keeps every byte that was written. So the marker records the `page_cache_id` and the broker epoch.
 
 A killed process has lost nothing, and its replicas stay eligible to lead as after a clean shutdown (KIP-966), if all of these hold:
 - The marker in every log directory names the current boot. An unknown boot id never matches. A new mount counts as a reboot.
@@ -32,7 +32,7 @@ Invariants
 - A copy stays marked as one until the controller has registered the broker.
 
 Format: JSON with a version. A marker with a newer version counts as missing. Releases up to 0.5.0 write no `stamps`, and ignore them.
-A marker may also lack `boundsChecksum` and `mount`.
+A marker may also lack `boundsChecksum`.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ from collections.abc import Callable, Iterable, Mapping
 
 import attrs
 
-from raftkafka.base.disk import Disk
+from raftkafka.base.disk import Disk, current_page_cache_ids, page_cache_id
 from raftkafka.base.errors import DiskError
 from raftkafka.base.rules import Rule, Rules
 from raftkafka.storage.bounds_file import BOUNDS_FILE, CHECKSUM_END, read_bounds, stored_checksum
@@ -60,7 +60,7 @@ NOTHING_KNOWN = -1
 class _Marker:
     """The content of the marker in one directory."""
 
-    boot_id: str = ""
+    is_from_this_boot: bool = False
     broker_epoch: int = NOTHING_KNOWN
     is_stopped: bool = False
     """Whether the process had made all its logs durable in a graceful shutdown."""
@@ -98,7 +98,7 @@ class RunningMarker:
             if marker.has_other_bounds and (has_finished_shutdown or not marker.is_stopped):
                 self._markers[directory] = attrs.evolve(marker, is_copy=True, is_stopped=False)
         for directory, marker in self._markers.items():
-            if marker.is_copy or has_older_directory or (marker.stamps is None and self._is_same_boot(marker) and not directory.clean):
+            if marker.is_copy or has_older_directory or (marker.stamps is None and marker.is_from_this_boot and not directory.clean):
                 self._markers[directory] = attrs.evolve(marker, is_copy=True)
                 self.is_copy = True
                 has_foreign_shutdown = directory.clean and directory.clean_broker_epoch != marker.broker_epoch
@@ -107,7 +107,7 @@ class RunningMarker:
     def killed_epoch(self) -> int:
         """Returns the broker epoch of the previous process if it was killed without losing data, or -1 if data may be missing."""
         markers = [self._markers.get(directory, _Marker()) for directory in self._directories()]
-        epochs = {marker.broker_epoch if self._is_same_boot(marker) or self._unsafe_ignore_reboot else NOTHING_KNOWN for marker in markers}
+        epochs = {marker.broker_epoch if marker.is_from_this_boot or self._unsafe_ignore_reboot else NOTHING_KNOWN for marker in markers}
         return epochs.pop() if len(epochs) == 1 and not self.is_copy else NOTHING_KNOWN
 
     def has_written_bounds(self) -> bool:
@@ -116,12 +116,12 @@ class RunningMarker:
 
     def is_from_this_boot(self) -> bool:
         """Returns whether any directory has a marker that was written during the current boot."""
-        return any(self._is_same_boot(self._markers.get(directory, _Marker())) for directory in self._directories())
+        return any(self._markers.get(directory, _Marker()).is_from_this_boot for directory in self._directories())
 
     def write(self, broker_epoch: int) -> None:
         """Writes the marker for this broker epoch. If the write fails, the next process counts as one that has lost data."""
         for directory in self._directories():
-            self._write(directory, _Marker(boot_id=self._disk.boot_id, broker_epoch=broker_epoch))
+            self._write(directory, _Marker(is_from_this_boot=True, broker_epoch=broker_epoch))
 
     def renew_stamps(self) -> None:
         """Writes the markers again. Call it when this process has replaced `log-bounds`."""
@@ -146,9 +146,6 @@ class RunningMarker:
         self._write(directory, marker, bounds_checksum=stored_checksum(final_bounds))
         return directory.file(RUNNING_FILE)
 
-    def _is_same_boot(self, marker: _Marker) -> bool:
-        return bool(self._disk.boot_id) and marker.boot_id == self._disk.boot_id
-
     def _write(self, directory: LogDirectory, marker: _Marker, *, bounds_checksum: int | None = None) -> bool:
         """Replaces a marker, and returns whether that succeeded. A kill or a full disk leaves the old marker in place."""
         self._markers[directory] = marker
@@ -158,8 +155,7 @@ class RunningMarker:
             with contextlib.closing(self._disk.open(new_path, create=True)) as file:
                 stored = {
                     "version": VERSION,
-                    "boot": marker.boot_id,
-                    "mount": self._disk.mount_id(directory.path),
+                    "boot": page_cache_id(self._disk, directory.path) if marker.is_from_this_boot else "",
                     "brokerEpoch": marker.broker_epoch,
                     "stopped": marker.is_stopped,
                     "copy": marker.is_copy,
@@ -177,16 +173,14 @@ class RunningMarker:
         stored = json.loads(self._disk.read_file(directory.file(RUNNING_FILE)))
         if stored["version"] != VERSION:
             raise ValueError(f"{RUNNING_FILE} has version {stored['version']}")
-        mount_id = self._disk.mount_id(directory.path)
-        is_same_mount = stored.get("mount", mount_id) == mount_id
         marker = _Marker(
-            boot_id=stored["boot"] if is_same_mount else "",
+            is_from_this_boot=stored["boot"] in current_page_cache_ids(self._disk, directory.path),
             broker_epoch=int(stored["brokerEpoch"]),
             is_stopped=bool(stored.get("stopped")),
             stamps=dict(stored["stamps"]) if "stamps" in stored else None,
         )
         recorded, found = dict(marker.stamps or {}), self._stamps(directory)
-        if marker.is_stopped or not self._is_same_boot(marker):
+        if marker.is_stopped or not marker.is_from_this_boot:
             recorded.pop(BOUNDS_FILE, None)  # A graceful shutdown replaces the file, and a power failure can bring an older one back.
         differs = any(found.get(name, stamp) != stamp for name, stamp in recorded.items())
         has_other_bounds = self._has_other_bounds(directory, marker, stored.get("boundsChecksum"))
@@ -197,7 +191,7 @@ class RunningMarker:
         found_checksum = self._bounds_checksum(directory)
         if recorded_checksum in (None, found_checksum):
             return False
-        if 0 in (recorded_checksum, found_checksum) and not self._is_same_boot(marker):
+        if 0 in (recorded_checksum, found_checksum) and not marker.is_from_this_boot:
             return False  # Each start replaces the file without an fsync, so a power failure can leave the old or the new one.
         return read_bounds(self._disk, directory.file(BOUNDS_FILE)) is not None
 

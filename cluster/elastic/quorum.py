@@ -62,21 +62,22 @@ async def wait_until_voter(client: ClusterClient, node: NodeLayout) -> None:
     raise ClusterError(f"node {node.node_id} has not caught up as a voter after {VOTE_TIMEOUT_S:.0f} s. `{status}` shows the quorum.")
 
 
-def require_quorum_without(view: ClusterView, node: NodeLayout, alive: Sequence[int]) -> None:
-    """Raises `ClusterError` if the remaining voters would have no live majority without this node."""
+def require_quorum_without(view: ClusterView, node: NodeLayout, alive: Sequence[int], *, stays_voter: bool = False) -> None:
+    """Raises `ClusterError` if the voters would have no live majority without this node, which still counts if it `stays_voter`."""
     node_id = node.node_id
     if node_id not in view.quorum.voters:
         return
     others = [voter for voter in view.quorum.voters if voter != node_id]
+    add = advise(node.cluster, "scale-out", ROLES="broker,controller")
     if not others:
-        add = advise(node.cluster, "scale-out", ROLES="broker,controller")
         raise ClusterError(f"node {node_id} is the only controller. Add another first: {add}")
     up = [other for other in others if other in alive]
-    if len(up) <= len(others) // 2:
+    voter_count = len(view.quorum.voters) if stays_voter else len(others)
+    if len(up) <= voter_count // 2:
         down = ", ".join(str(other) for other in others if other not in alive)
+        remedy = f"start node {down} first" if down else f"add another controller first: {add}"
         raise ClusterError(
-            f"without node {node_id} only {len(up)} of {len(others)} controllers would be up, "
-            f"too few for a majority: start node {down} first"
+            f"without node {node_id} only {len(up)} of {voter_count} controllers would be up, too few for a majority: {remedy}"
         )
 
 

@@ -38,7 +38,8 @@ async def wipe(layout: ClusterLayout, *, node_id: int, kill: bool, force: bool) 
 
 def _require_copies(view: ClusterView, node: NodeLayout, others: Mapping[int, ClusterView | None]) -> None:
     """Raises `ClusterError` unless the quorum survives and every partition on this node has another intact in-sync replica."""
-    require_quorum_without(view, node, [node_id for node_id, own in others.items() if own is not None])
+    alive = [node_id for node_id, own in others.items() if own is not None]
+    require_quorum_without(view, node, alive, stays_voter=True)
     alone = unprotected_partitions(view, [node.node_id], others)
     if alone:
         raise ClusterError(

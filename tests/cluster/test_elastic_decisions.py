@@ -87,6 +87,13 @@ def test_voter_that_the_majority_needs_cannot_be_removed() -> None:
         require_quorum_without(view(voters=(1,)), ONE, alive=(1, 2, 3))
 
 
+@pytest.mark.parametrize(("voters", "alive", "remedy"), [((1, 2), (2,), "add another controller"), ((1, 2, 3, 4), (2, 3), "start node 4")])
+def test_wiped_voter_still_counts_towards_the_size_of_the_quorum(voters: tuple[int, ...], alive: tuple[int, ...], remedy: str) -> None:
+    require_quorum_without(view(voters=voters), ONE, alive)
+    with pytest.raises(ClusterError, match=f"{len(alive)} of {len(voters)} controllers would be up, too few for a majority: {remedy}"):
+        require_quorum_without(view(voters=voters), ONE, alive, stays_voter=True)
+
+
 def test_table_of_shares_shows_what_has_changed() -> None:
     before = view(partition(0, (1, 2)), partition(1, (2, 1)))
     after = view(partition(0, (4, 2)), partition(1, (2, 4)), brokers=(2, 4), voters=(2, 3, 4))

@@ -314,6 +314,7 @@ class Run:
         )
         if clients.shares is not None:
             shares = clients.shares
+            shares.catch_up()
             self.world.run_until(lambda: not shares.unread(reader.logs, log_start_offsets(self.world)), timeout_ms=liveness_ms)
             everything_is_read(shares.unread(reader.logs, log_start_offsets(self.world)))
         clients.stop_reading()

@@ -43,6 +43,10 @@ def test_fixed_seeds_of_the_search_pass(first_seed: int) -> None:
     check("search", "--seed", str(first_seed), count=FIXED_SEEDS_PER_TEST)
 
 
+def test_share_group_reads_a_long_backlog_beside_idle_brokers() -> None:
+    check("search", "--seed", "971513373", count=1)
+
+
 def test_random_seeds_pass() -> None:
     check("all", "--fresh", count=RANDOM_SEEDS)
 

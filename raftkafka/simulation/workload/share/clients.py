@@ -58,6 +58,11 @@ class ShareClients:
         await self._world.heap.sleep(self._settings.share_start_ms)
         await member.run()
 
+    def catch_up(self) -> None:
+        """Lets the members read their backlog without waiting at idle brokers."""
+        for member in self._members:
+            member.is_catching_up = True
+
     def stop(self) -> None:
         for member in self._members:
             member.running = False

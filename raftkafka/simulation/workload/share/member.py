@@ -86,6 +86,8 @@ class ShareMember:
     _topics: Sequence[str]
     _deliveries: ShareDeliveries
     running: bool = True
+    is_catching_up: bool = False
+    """Whether the producers have finished. The member fetches from one broker at a time, so idle brokers would then limit its rate."""
     _assigned: Sequence[TopicAndPartition] = ()
     _sessions: dict[int, _Session] = attrs.field(factory=dict)
 
@@ -205,11 +207,12 @@ class ShareMember:
             return
         rng, now_us = self._client.rng, self._client.heap.now_us
         max_records = rng.choice((1, 10, 500))
+        has_backlog = self.is_catching_up and any(each.acquired for each in self._sessions.values())
         request = share_fetch.ShareFetchRequest(
             group_id=self._coordinator.group,
             member_id=self._member_id,
             share_session_epoch=session.epoch,
-            max_wait_ms=MAX_WAIT_MS,
+            max_wait_ms=0 if has_backlog else MAX_WAIT_MS,
             min_bytes=1,
             max_bytes=MAX_BYTES,
             max_records=max_records,

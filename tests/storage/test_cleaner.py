@@ -77,6 +77,15 @@ class TestTombstones:
         world.clean()
         assert b"k1" not in [record.key for record in world.records()]
 
+    def test_tombstone_is_kept_for_the_largest_delete_retention_ms(self) -> None:
+        world = filled(world=CompactWorld(attrs.evolve(SMALL, delete_retention_ms=2**63 - 1)))
+        world.append((b"k1", None))
+        timestamp = world.records()[-1].timestamp
+        for _ in range(2):
+            filled(world=world, keys=1)
+            world.clean()
+            assert [(record.value, record.timestamp) for record in world.records() if record.key == b"k1"] == [(None, timestamp)]
+
     def test_delete_horizon_is_stored_in_the_batch_and_timestamps_are_kept(self) -> None:
         world = filled()
         result = world.append((b"k1", None), (b"x", b"1"), compression=Compression.LZ4)

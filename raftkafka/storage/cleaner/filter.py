@@ -21,6 +21,7 @@ from collections.abc import Generator
 from typing import NamedTuple
 
 from raftkafka.base.rules import Rule, Rules
+from raftkafka.config.definition import LONG_MAX
 from raftkafka.storage.batches.keyed_records import (
     KeyedRecord,
     batch_of,
@@ -107,7 +108,7 @@ class BatchFilter:
         self._first_dirty_offset = keys.start_offset
         self._end_offset = keys.end_offset
         self._wall_ms = wall_ms
-        self._new_horizon_ms = wall_ms + log.config.delete_retention_ms
+        self._new_horizon_ms = min(wall_ms + log.config.delete_retention_ms, LONG_MAX)
         self._unsafe_drop_tombstones = Rule.KEEP_TOMBSTONES in disabled_rules
         self._log_start_offset = log.log_start_offset
         self._last_part = (NO_EPOCH, False)

@@ -171,6 +171,10 @@ def test_high_watermark_of_an_equal_log_proves_that_a_diverging_tail_was_never_c
     run_seed(789546603)
 
 
+def test_operator_repeats_a_reassignment_that_no_controller_has_accepted() -> None:
+    run_seed(602532331)
+
+
 def test_reassignment_may_remove_records_that_have_come_back_after_the_consent() -> None:
     run_seed(526631412)
 

@@ -38,6 +38,8 @@ class Admin:
     def __init__(self, wire: Wire, case: Case) -> None:
         self.replicas = case.replicas
         """The nodes on which the operator wants the replicas."""
+        self.is_reassignment_confirmed = True
+        """Whether the controller has accepted `replicas`. It cannot while the quorum has no majority."""
         self.topic_ids: dict[str, bytes] = {}
         self._wire = wire
         self._case = case
@@ -83,7 +85,9 @@ class Admin:
         self.replicas = replicas
         partitions = [ReassignablePartition(partition_index=0, replicas=list(replicas))]
         request = AlterPartitionReassignmentsRequest(topics=[ReassignableTopic(name=topic, partitions=partitions) for topic in TOPICS])
-        wait_until(self._wire.runtime, lambda: not error_of(self._wire.send_to_any(ApiKey.ALTER_PARTITION_REASSIGNMENTS, request)))
+        self.is_reassignment_confirmed = wait_until(
+            self._wire.runtime, lambda: not error_of(self._wire.send_to_any(ApiKey.ALTER_PARTITION_REASSIGNMENTS, request))
+        )
 
     def move_logs(self, directory: str) -> None:
         topics = [AlterReplicaLogDirTopic(name=TOPIC, partitions=[0])]

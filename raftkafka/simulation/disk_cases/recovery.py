@@ -44,7 +44,7 @@ class Operator:
             has_settled = wait_until(self._runtime, self._has_settled)
             if not self._exited() and not self._admin.problem():
                 return []
-            if self._start_exited_nodes() or self._restart_offline_replicas():
+            if self._start_exited_nodes() or self._restart_offline_replicas() or self._repeat_failed_reassignment():
                 continue
             if topics := self._admin.topics_awaiting_consent() or self._leaderless_topics():
                 return topics
@@ -122,6 +122,13 @@ class Operator:
             self._restarted.add(node_id)
             self.restart(node_id)
         return bool(node_ids)
+
+    def _repeat_failed_reassignment(self) -> bool:
+        if self._admin.is_reassignment_confirmed:
+            return False
+        self._say("request the reassignment again")
+        self._admin.reassign(self._admin.replicas)
+        return self._admin.is_reassignment_confirmed
 
     def _leaderless_topics(self) -> list[str]:
         """Returns the topics without a leader, provided that every broker is running and registered."""

@@ -6,6 +6,7 @@ only `controller.quorum.bootstrap.servers`, start as observers, and get a new di
 
 from __future__ import annotations
 
+import contextlib
 import random
 from collections.abc import Callable, Mapping
 
@@ -75,7 +76,15 @@ class SimCluster:
         config = self.configs[node_id]
         if erasures and node_id in self._initial_nodes:
             config = self.configs[node_id] = self._config(node_id, is_initial=False)
-        for path in config.log_dirs:
+        with disk.ignoring_capacity() if isinstance(disk, SimDisk) else contextlib.nullcontext():  # A disk is formatted before it fills.
+            meta = self._format_all(node_id, disk, erasures=erasures)
+        if self._replacements is not None:
+            config = attrs.evolve(config, decisions=config.decisions.replace(self._replacements(node_id)))
+        return BrokerNode(config=config, disk=disk, rng=rng, meta=meta)
+
+    def _format_all(self, node_id: int, disk: Disk, *, erasures: int) -> MetaProperties:
+        """Formats the new log directories of a node, and returns the identity of the first one."""
+        for path in self.configs[node_id].log_dirs:
             if path != LOG_DIR:
                 self._format(node_id, path, disk)
         meta = read_meta_properties(disk, LOG_DIR)
@@ -86,9 +95,7 @@ class SimCluster:
             write_meta_properties(disk, LOG_DIR, meta)
             if self._is_dynamic:
                 self._write_initial_voters(node_id, disk, erasures=erasures)
-        if self._replacements is not None:
-            config = attrs.evolve(config, decisions=config.decisions.replace(self._replacements(node_id)))
-        return BrokerNode(config=config, disk=disk, rng=rng, meta=meta)
+        return meta
 
     def _write_initial_voters(self, node_id: int, disk: Disk, *, erasures: int) -> None:
         """Acts like kafka-storage format: --initial-controllers for the initial nodes, --no-initial-controllers for all others."""

@@ -22,6 +22,7 @@ Invariants
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import random
 import sys
@@ -280,6 +281,15 @@ class SimDisk:
 
     def mount_id(self, path: str) -> str:
         return ""
+
+    @contextlib.contextmanager
+    def ignoring_capacity(self) -> Iterator[None]:
+        """Lets the simulator itself write to a disk that is full for the node."""
+        capacity_bytes, self.capacity_bytes = self.capacity_bytes, None
+        try:
+            yield
+        finally:
+            self.capacity_bytes = capacity_bytes
 
     def open(self, path: str, *, create: bool = False) -> DiskFile:
         """Opens a file; with `create` a missing one is created (its directory must exist)."""

@@ -47,6 +47,10 @@ def test_share_group_reads_a_long_backlog_beside_idle_brokers() -> None:
     check("search", "--seed", "971513373", count=1)
 
 
+def test_new_disk_is_formatted_although_another_fault_fills_it() -> None:
+    check("search", "--seed", "602532436", count=1)
+
+
 def test_random_seeds_pass() -> None:
     check("all", "--fresh", count=RANDOM_SEEDS)
 

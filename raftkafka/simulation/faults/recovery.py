@@ -73,6 +73,5 @@ def _damage(disk: SimDisk, path: str, rng: random.Random) -> None:
     elif size_bytes and path.endswith(CHECKSUMMED):
         disk.flip_bit(path, rng.randrange(size_bytes), rng.randrange(8))
     else:
-        free_bytes, disk.capacity_bytes = disk.capacity_bytes, None  # Corruption needs no space, so it also happens on a full disk.
-        disk.replace_file(path, bytes(size_bytes))
-        disk.capacity_bytes = free_bytes
+        with disk.ignoring_capacity():  # Corruption needs no space.
+            disk.replace_file(path, bytes(size_bytes))

@@ -26,6 +26,7 @@ from raftkafka.base.formats import NewerFormat
 from raftkafka.base.ids import DirectoryId, NodeId, id_from_text, random_id
 from raftkafka.base.java_properties import read_properties_text
 from raftkafka.base.text_files import UnreadableText, without_bom
+from raftkafka.broker.bootstrap.metadata_files import contains_metadata_log, has_empty_voter_set
 from raftkafka.broker.config.properties import PropertiesError, parse_properties, path_value, split_paths
 from raftkafka.cluster.layout import HOST, ClusterError, ClusterLayout, NodeLayout
 from raftkafka.cluster.options.racks import rack_settings
@@ -157,16 +158,12 @@ def has_own_data_dir(node: NodeLayout) -> bool:
 
 def has_metadata_log(node: NodeLayout) -> bool:
     """Whether the node's own data directory has a segment or a snapshot of the metadata log."""
-    directory = node.data_dir / METADATA_DIRECTORY
-    return (directory / "snapshot").exists() or any(directory.glob("log-*"))
+    return contains_metadata_log(node.data_dir)
 
 
 def is_formatted_as_observer(node: NodeLayout) -> bool:
     """Whether a controller was formatted without initial voters, so that it learns them from the quorum."""
-    from raftkafka.raft.store import INITIAL_VOTERS_FILE, encode_initial_voters
-
-    path = node.data_dir / METADATA_DIRECTORY / INITIAL_VOTERS_FILE
-    return path.exists() and path.read_bytes() == encode_initial_voters({})
+    return has_empty_voter_set(node.data_dir)
 
 
 def meta_of(node: NodeLayout) -> MetaProperties | None:

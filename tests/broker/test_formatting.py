@@ -1,5 +1,6 @@
 """Tests that formatting gives each directory an identity once, and that startup rejects a directory with the wrong identity."""
 
+import shutil
 from pathlib import Path
 
 import attrs
@@ -66,6 +67,34 @@ def test_startup_rejects_the_directory_of_another_node(config: BrokerConfig) -> 
     format_directories(config, "cluster")
     with pytest.raises(FormatError, match=r"belongs to node 1, but node.id is 7"):
         required_identity(attrs.evolve(config, node_id=7))
+
+
+def test_log_directory_and_its_copy_are_rejected(config: BrokerConfig, tmp_path: Path) -> None:
+    format_directories(config, "cluster")
+    shutil.copytree(tmp_path / "a", tmp_path / "copy")
+    with pytest.raises(FormatError, match=r"/a and .*/copy have the same directory id"):
+        required_identity(attrs.evolve(config, log_dirs=(*config.log_dirs, f"{tmp_path}/copy")))
+    required_identity(attrs.evolve(config, metadata_log_dir=f"{tmp_path}/copy"))
+
+
+def add_metadata_log(directory: Path) -> None:
+    (directory / METADATA_DIRECTORY).mkdir(exist_ok=True)
+    (directory / METADATA_DIRECTORY / "snapshot").touch()
+
+
+def test_voter_starts_no_empty_metadata_log_beside_its_own(config: BrokerConfig, tmp_path: Path) -> None:
+    format_directories(config, "cluster")
+    add_metadata_log(tmp_path / "b")
+    with pytest.raises(FormatError, match=r"/b has the metadata log, but the node would start an empty one in .*/a\. Set metadata"):
+        required_identity(config)
+    add_metadata_log(tmp_path / "a")
+    required_identity(config)
+
+
+def test_observer_may_fetch_the_metadata_log_into_another_directory(config: BrokerConfig, tmp_path: Path) -> None:
+    format_directories(config, "cluster", initial=without_voters())
+    add_metadata_log(tmp_path / "b")
+    required_identity(config)
 
 
 def test_corrupt_meta_properties_is_reported_with_its_path(config: BrokerConfig, tmp_path: Path) -> None:

@@ -9,6 +9,7 @@ Sources: `kafka-storage format` of Apache Kafka 4.3; KIP-631, KIP-858 (directory
 
 from __future__ import annotations
 
+import contextlib
 import random
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -21,6 +22,7 @@ from raftkafka.base.formats import NewerFormat
 from raftkafka.base.ids import DirectoryId, NodeId, random_id
 from raftkafka.broker.bootstrap.initial_users import INITIAL_USERS_FILE
 from raftkafka.broker.bootstrap.initial_voters import InitialVoters
+from raftkafka.broker.bootstrap.metadata_files import contains_metadata_log, has_empty_voter_set
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.metadata.records import ScramRecord, encode_batch
 from raftkafka.raft.checkpoint import CHECKPOINT_FILE
@@ -117,7 +119,7 @@ def required_identity(config: BrokerConfig) -> tuple[MetaProperties, Mapping[str
     """Checks the directories at startup. Returns the identity of the metadata directory, and the error of each failed log directory.
 
     The metadata directory and at least one log directory must be readable. All readable directories must be formatted with the same node id
-    and cluster id.
+    and cluster id. The checks come before any change of a file, so that the operator can undo a mistake in the config.
     """
     metas: dict[str, MetaProperties | None] = {}
     failed: dict[str, UnreadableDirectory] = {}
@@ -139,7 +141,31 @@ def required_identity(config: BrokerConfig) -> tuple[MetaProperties, Mapping[str
             )
         check_identity(path, meta, node_id=config.node_id, cluster_id=own.cluster_id)
     assert own is not None, "every directory was checked"
+    if config.is_broker:
+        _require_distinct_ids({path: meta for path, meta in metas.items() if meta is not None and path in config.log_dirs})
+    if config.is_controller:
+        _require_no_other_metadata_log(Path(config.metadata_log_dir), [Path(path) for path in metas])
     return own, {path: str(error) for path, error in failed.items()}
+
+
+def _require_distinct_ids(metas: Mapping[str, MetaProperties]) -> None:
+    """Raises `FormatError` if a log directory is a copy of another one. The broker would keep each log in only one of them."""
+    first_paths: dict[DirectoryId, str] = {}
+    for path, meta in metas.items():
+        first_path = first_paths.setdefault(meta.directory_id, path)
+        if first_path != path:
+            raise FormatError(f"{first_path} and {path} have the same directory id, so one is a copy. Remove one of them from log.dirs.")
+
+
+def _require_no_other_metadata_log(own: Path, directories: Sequence[Path]) -> None:
+    """Raises `FormatError` if a voter would start an empty metadata log instead of its own. Its partitions would become stray logs."""
+    for directory in directories:
+        with contextlib.suppress(OSError):  # The node reports a failed directory when it opens the logs.
+            if contains_metadata_log(directory) and not contains_metadata_log(own) and not has_empty_voter_set(own):
+                raise FormatError(
+                    f"{directory} has the metadata log, but the node would start an empty one in {own}. Set metadata.log.dir={directory}; "
+                    f"its default is the first of log.dirs. If that log is obsolete, move {directory / METADATA_DIRECTORY} away."
+                )
 
 
 def _read(directory: Path) -> MetaProperties | None:

@@ -137,7 +137,7 @@ def page_cache_id(disk: Disk, path: str) -> str:
 
 
 def current_page_cache_ids(disk: Disk, path: str) -> set[str]:
-    """Returns the stored ids which show that no unsynced data was lost since. Releases up to 0.6.0 store only the boot id."""
+    """Returns the stored ids which show that no unsynced data was lost since. Earlier releases store only the boot id."""
     return {page_cache_id(disk, path), disk.boot_id} - {""}
 
 

@@ -159,9 +159,12 @@ def _require_distinct_ids(metas: Mapping[str, MetaProperties]) -> None:
 
 def _require_no_other_metadata_log(own: Path, directories: Sequence[Path]) -> None:
     """Raises `FormatError` if a voter would start an empty metadata log instead of its own. Its partitions would become stray logs."""
+    with contextlib.suppress(OSError):  # The node reports a failed directory when it opens the logs.
+        if contains_metadata_log(own) or has_empty_voter_set(own):
+            return
     for directory in directories:
-        with contextlib.suppress(OSError):  # The node reports a failed directory when it opens the logs.
-            if contains_metadata_log(directory) and not contains_metadata_log(own) and not has_empty_voter_set(own):
+        with contextlib.suppress(OSError):
+            if contains_metadata_log(directory):
                 raise FormatError(
                     f"{directory} has the metadata log, but the node would start an empty one in {own}. Set metadata.log.dir={directory}; "
                     f"its default is the first of log.dirs. If that log is obsolete, move {directory / METADATA_DIRECTORY} away."

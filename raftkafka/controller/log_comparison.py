@@ -51,6 +51,7 @@ def diverging_offsets(reports: Reports, node_id: NodeId, winner: NodeId) -> rang
         return range(report.start_offset, report.end_offset)
     start_offsets = dict(best.recent_epochs)
     committed_epoch = min(start_offsets, default=best.last_epoch)  # A broker of an earlier release reports no epochs.
+    # The history includes the winner's own committed epoch, unless the winner is such a broker.
     proven_epoch = max(committed_epoch, _committed_epoch_of_history(reports, best.last_epoch), _proven_epoch(last_leader))
     if not proven_epoch <= report.final_epoch < best.last_epoch:
         return range(0)

@@ -1,5 +1,6 @@
 """Tests that formatting gives each directory an identity once, and that startup rejects a directory with the wrong identity."""
 
+import contextlib
 import shutil
 from pathlib import Path
 
@@ -75,6 +76,26 @@ def test_log_directory_and_its_copy_are_rejected(config: BrokerConfig, tmp_path:
     with pytest.raises(FormatError, match=r"/a and .*/copy have the same directory id"):
         required_identity(attrs.evolve(config, log_dirs=(*config.log_dirs, f"{tmp_path}/copy")))
     required_identity(attrs.evolve(config, metadata_log_dir=f"{tmp_path}/copy"))
+
+
+@pytest.mark.parametrize(
+    ("target", "links", "is_rejected"),
+    [
+        ("b/orders-0", ["a/orders-0"], True),
+        ("a/orders-0", ["b/orders-0"], True),
+        ("a/orders-0", ["a/other-0"], True),
+        ("elsewhere", ["a/orders-0", "b/orders-0"], True),
+        ("elsewhere", ["a/orders-0"], False),
+        ("b/moved", ["a/orders-0"], False),
+    ],
+)
+def test_partition_directory_may_have_only_one_name(config, tmp_path, target, links, is_rejected) -> None:
+    format_directories(config, "cluster")
+    (tmp_path / target).mkdir()
+    for link in links:
+        (tmp_path / link).symlink_to(tmp_path / target)
+    with pytest.raises(FormatError, match="are the same partition directory") if is_rejected else contextlib.nullcontext():
+        required_identity(config)
 
 
 def add_metadata_log(directory: Path) -> None:

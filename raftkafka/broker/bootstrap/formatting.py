@@ -10,6 +10,7 @@ Sources: `kafka-storage format` of Apache Kafka 4.3; KIP-631, KIP-858 (directory
 from __future__ import annotations
 
 import contextlib
+import os
 import random
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -34,6 +35,7 @@ from raftkafka.storage.directories.meta_properties import (
     decode_meta_properties,
     encode_meta_properties,
 )
+from raftkafka.storage.directories.names import partition_of
 
 
 class FormatError(Exception):
@@ -142,7 +144,9 @@ def required_identity(config: BrokerConfig) -> tuple[MetaProperties, Mapping[str
         check_identity(path, meta, node_id=config.node_id, cluster_id=own.cluster_id)
     assert own is not None, "every directory was checked"
     if config.is_broker:
-        _require_distinct_ids({path: meta for path, meta in metas.items() if meta is not None and path in config.log_dirs})
+        log_metas = {path: meta for path, meta in metas.items() if meta is not None and path in config.log_dirs}
+        _require_distinct_ids(log_metas)
+        _require_distinct_logs([Path(path) for path in log_metas])
     if config.is_controller:
         _require_no_other_metadata_log(Path(config.metadata_log_dir), [Path(path) for path in metas])
     return own, {path: str(error) for path, error in failed.items()}
@@ -155,6 +159,19 @@ def _require_distinct_ids(metas: Mapping[str, MetaProperties]) -> None:
         first_path = first_paths.setdefault(meta.directory_id, path)
         if first_path != path:
             raise FormatError(f"{first_path} and {path} have the same directory id, so one is a copy. Remove one of them from log.dirs.")
+
+
+def _require_distinct_logs(directories: Sequence[Path]) -> None:
+    """Raises `FormatError` if a symbolic link gives a partition directory two names. The broker would rename one, perhaps the target."""
+    first_paths: dict[Path, Path] = {}
+    for directory in directories:
+        with contextlib.suppress(OSError):  # The node reports a failed directory when it opens the logs.
+            real_directory = Path(os.path.realpath(directory))
+            for path in sorted(path for path in directory.iterdir() if partition_of(path.name) is not None):
+                real_path = Path(os.path.realpath(path)) if path.is_symlink() else real_directory / path.name
+                first_path = first_paths.setdefault(real_path, path)
+                if first_path != path:
+                    raise FormatError(f"{first_path} and {path} are the same partition directory. Remove the symbolic link.")
 
 
 def _require_no_other_metadata_log(own: Path, directories: Sequence[Path]) -> None:

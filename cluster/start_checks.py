@@ -95,7 +95,8 @@ def _was_emptied(node: NodeLayout) -> bool:
 
 def _config_problem(node: NodeLayout) -> str:
     """Does what a starting node does with its config, its directories and its keys, and returns the error or an empty string."""
-    from raftkafka.broker.bootstrap.formatting import FormatError, required_identity
+    from raftkafka.broker.bootstrap.formatting import FormatError
+    from raftkafka.broker.bootstrap.startup_checks import required_identity
     from raftkafka.broker.config.loader import ConfigError, load_config
     from raftkafka.security.listener_keys import tls_keys_of_listener
     from raftkafka.security.tls import TlsError, server_context, tls_settings

@@ -28,7 +28,8 @@ from raftkafka.base.errors import CorruptRecord, DecodeError, DiskError
 from raftkafka.base.formats import NewerFormat
 from raftkafka.base.ids import NodeId
 from raftkafka.base.observed import ObservedEvent
-from raftkafka.broker.bootstrap.formatting import FormatError, UnreadableDirectory, directories_of, required_identity
+from raftkafka.broker.bootstrap.formatting import FormatError, UnreadableDirectory, directories_of
+from raftkafka.broker.bootstrap.startup_checks import required_identity
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.effects import LinkId
 from raftkafka.broker.network.connection import Connection

@@ -8,8 +8,9 @@ import attrs
 import pytest
 
 from raftkafka.base.ids import DirectoryId, NodeId, id_to_text
-from raftkafka.broker.bootstrap.formatting import FormatError, format_directories, inspect_directories, required_identity
+from raftkafka.broker.bootstrap.formatting import FormatError, format_directories, inspect_directories
 from raftkafka.broker.bootstrap.initial_voters import parse_initial_controllers, standalone, without_voters
+from raftkafka.broker.bootstrap.startup_checks import required_identity
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.config.loader import config_from_properties
 from raftkafka.raft.store import INITIAL_VOTERS_FILE, encode_initial_voters

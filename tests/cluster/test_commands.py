@@ -19,7 +19,7 @@ import trio
 
 from raftkafka.base.ids import NodeId, id_from_text
 from raftkafka.base.tables import table
-from raftkafka.broker.bootstrap.formatting import required_identity
+from raftkafka.broker.bootstrap.startup_checks import required_identity
 from raftkafka.broker.config.loader import load_config
 from raftkafka.cli.main import main
 from raftkafka.cluster import commands

@@ -1,4 +1,4 @@
-"""Formats a node's log directories: writes their identity before the first start, and reads it back at each start.
+"""Formats a node's log directories: writes their identity before the first start, and reads it back.
 
 Invariants
 - A formatted directory is never formatted again. All directories of a node have the same node id and cluster id.
@@ -9,10 +9,8 @@ Sources: `kafka-storage format` of Apache Kafka 4.3; KIP-631, KIP-858 (directory
 
 from __future__ import annotations
 
-import contextlib
-import os
 import random
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
 import attrs
@@ -23,7 +21,6 @@ from raftkafka.base.formats import NewerFormat
 from raftkafka.base.ids import DirectoryId, NodeId, random_id
 from raftkafka.broker.bootstrap.initial_users import INITIAL_USERS_FILE
 from raftkafka.broker.bootstrap.initial_voters import InitialVoters
-from raftkafka.broker.bootstrap.metadata_files import contains_metadata_log, has_empty_voter_set
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.metadata.records import ScramRecord, encode_batch
 from raftkafka.raft.checkpoint import CHECKPOINT_FILE
@@ -35,7 +32,6 @@ from raftkafka.storage.directories.meta_properties import (
     decode_meta_properties,
     encode_meta_properties,
 )
-from raftkafka.storage.directories.names import partition_of
 
 
 class FormatError(Exception):
@@ -61,7 +57,7 @@ def directories_of(config: BrokerConfig) -> tuple[str, ...]:
 
 def inspect_directories(config: BrokerConfig) -> tuple[FormattedDirectory, ...]:
     """Reads the identity of each directory of a node. Raises `FormatError` if one cannot be read."""
-    return tuple(FormattedDirectory(path=path, meta=_read(Path(path))) for path in directories_of(config))
+    return tuple(FormattedDirectory(path=path, meta=read_identity(Path(path))) for path in directories_of(config))
 
 
 def format_directories(
@@ -117,78 +113,8 @@ def check_identity(path: str, meta: MetaProperties, *, node_id: NodeId, cluster_
         raise FormatError(f"{path} belongs to cluster {meta.cluster_id}, not to {cluster_id}. Correct log.dirs, or use an empty directory.")
 
 
-def required_identity(config: BrokerConfig) -> tuple[MetaProperties, Mapping[str, str]]:
-    """Checks the directories at startup. Returns the identity of the metadata directory, and the error of each failed log directory.
-
-    The metadata directory and at least one log directory must be readable. All readable directories must be formatted with the same node id
-    and cluster id. The checks come before any change of a file, so that the operator can undo a mistake in the config.
-    """
-    metas: dict[str, MetaProperties | None] = {}
-    failed: dict[str, UnreadableDirectory] = {}
-    for path in directories_of(config):
-        try:
-            metas[path] = _read(Path(path))
-        except UnreadableDirectory as error:
-            failed[path] = error
-    for path in (config.metadata_log_dir, *config.log_dirs):
-        if path in failed and (path == config.metadata_log_dir or all(each in failed for each in config.log_dirs)):
-            raise failed[path]
-    own = metas[config.metadata_log_dir]
-    for path, meta in metas.items():
-        if meta is None or own is None:
-            unformatted = path if meta is None else config.metadata_log_dir
-            raise FormatError(
-                f"{unformatted} is not formatted. Run: raftkafka storage format --config <this file> --cluster-id <id> "
-                "(the same id on every node; `raftkafka storage random-uuid` generates one)."
-            )
-        check_identity(path, meta, node_id=config.node_id, cluster_id=own.cluster_id)
-    assert own is not None, "every directory was checked"
-    if config.is_broker:
-        log_metas = {path: meta for path, meta in metas.items() if meta is not None and path in config.log_dirs}
-        _require_distinct_ids(log_metas)
-        _require_distinct_logs([Path(path) for path in log_metas])
-    if config.is_controller:
-        _require_no_other_metadata_log(Path(config.metadata_log_dir), [Path(path) for path in metas])
-    return own, {path: str(error) for path, error in failed.items()}
-
-
-def _require_distinct_ids(metas: Mapping[str, MetaProperties]) -> None:
-    """Raises `FormatError` if a log directory is a copy of another one. The broker would keep each log in only one of them."""
-    first_paths: dict[DirectoryId, str] = {}
-    for path, meta in metas.items():
-        first_path = first_paths.setdefault(meta.directory_id, path)
-        if first_path != path:
-            raise FormatError(f"{first_path} and {path} have the same directory id, so one is a copy. Remove one of them from log.dirs.")
-
-
-def _require_distinct_logs(directories: Sequence[Path]) -> None:
-    """Raises `FormatError` if a symbolic link gives a partition directory two names. The broker would rename one, perhaps the target."""
-    first_paths: dict[Path, Path] = {}
-    for directory in directories:
-        with contextlib.suppress(OSError):  # The node reports a failed directory when it opens the logs.
-            real_directory = Path(os.path.realpath(directory))
-            for path in sorted(path for path in directory.iterdir() if partition_of(path.name) is not None):
-                real_path = Path(os.path.realpath(path)) if path.is_symlink() else real_directory / path.name
-                first_path = first_paths.setdefault(real_path, path)
-                if first_path != path:
-                    raise FormatError(f"{first_path} and {path} are the same partition directory. Remove the symbolic link.")
-
-
-def _require_no_other_metadata_log(own: Path, directories: Sequence[Path]) -> None:
-    """Raises `FormatError` if a voter would start an empty metadata log instead of its own. Its partitions would become stray logs."""
-    with contextlib.suppress(OSError):  # The node reports a failed directory when it opens the logs.
-        if contains_metadata_log(own) or has_empty_voter_set(own):
-            return
-    for directory in directories:
-        with contextlib.suppress(OSError):
-            if contains_metadata_log(directory):
-                raise FormatError(
-                    f"{directory} has the metadata log, but the node would start an empty one in {own}. Set metadata.log.dir={directory}; "
-                    f"its default is the first of log.dirs. If that log is obsolete, move {directory / METADATA_DIRECTORY} away."
-                )
-
-
-def _read(directory: Path) -> MetaProperties | None:
+def read_identity(directory: Path) -> MetaProperties | None:
+    """Returns the identity of a directory, or None if it is not formatted. Raises `FormatError`."""
     path = directory / META_PROPERTIES_FILE
     try:
         return decode_meta_properties(path.read_bytes())

@@ -207,11 +207,12 @@ def test_batch_that_no_producer_has_sent_is_rejected() -> None:
 
 def test_value_may_outlive_its_tombstone_on_no_replica() -> None:
     ledger = Ledger(is_compacted=True)
-    for batch, value in ((FIRST, b"value"), (SECOND, None)):
+    tombstone = attrs.evolve(SECOND, deleted_key=b"key")
+    for batch, value in ((FIRST, b"value"), (tombstone, None)):
         ledger.sent(batch, None, Record(0, 1, b"key", value))
         ledger.acknowledged(batch.id)
     ledger.require_all([], log_of(), "now")
-    ledger.require_none_deleted([FIRST, SECOND], "now")
+    ledger.require_none_deleted([FIRST, tombstone], "now")
     with pytest.raises(Violation, match="no deleted key returns"):
         ledger.require_none_deleted([FIRST], "now")
 

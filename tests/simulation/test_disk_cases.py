@@ -171,6 +171,10 @@ def test_high_watermark_of_an_equal_log_proves_that_a_diverging_tail_was_never_c
     run_seed(789546603)
 
 
+def test_tombstone_whose_corrupt_base_offset_lies_in_a_gap_is_not_an_invented_record() -> None:
+    run_seed(576197715)
+
+
 def test_operator_repeats_a_reassignment_that_no_controller_has_accepted() -> None:
     run_seed(602532331)
 

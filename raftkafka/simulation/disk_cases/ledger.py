@@ -233,8 +233,8 @@ class Ledger:
         if missing := {each for each in self.missing(received, leader) if end_offset is None or each[0] < end_offset}:
             text = f"{when}, a consumer does not receive the acknowledged batches at {offsets_of(missing)}, which were readable on a disk"
             raise Violation(text, invariant="no readable record is hidden")
-        tombstones = self._tombstone_offsets().values()  # The cleaner changes the checksum of a tombstone's batch.
-        if invented := [batch.id for batch in received if batch.crc not in self._written and batch.base_offset not in tombstones]:
+        deleted_keys = self._deleted_keys()
+        if invented := [batch.id for batch in received if batch.crc not in self._written and batch.deleted_key not in deleted_keys]:
             text = f"{when}, a consumer receives the batches at {offsets_of(invented)}, which no producer has sent"
             raise Violation(text, invariant="no invented record appears")
 
@@ -247,8 +247,7 @@ class Ledger:
 
     def require_none_deleted(self, received: Collection[Batch], when: str) -> None:
         """Checks that a consumer has received no value of a deleted key without its tombstone."""
-        offsets = {batch.base_offset for batch in received}
-        keys = {key for key, offset in self._tombstone_offsets().items() if offset not in offsets}
+        keys = self._deleted_keys() - {batch.deleted_key for batch in received}
         if back := [batch.id for batch in received if batch.crc in self._written and self._written[batch.crc].first_record.key in keys]:
             text = f"{when}, a consumer receives the values at {offsets_of(back)}, but not the tombstones of their keys"
             raise Violation(text, invariant="no deleted key returns")
@@ -289,9 +288,9 @@ class Ledger:
         is_latest_value = self._latest[written.first_record.key] == crc and written.first_record.value is not None
         return not self._is_compacted or (is_latest_value and (written.transaction is None or self._has_outcome(crc, Outcome.COMMITTED)))
 
-    def _tombstone_offsets(self) -> dict[bytes | None, int]:
-        records = ((offset, self._written[crc].first_record) for offset, crc in self._acknowledged)
-        return {record.key: offset for offset, record in records if record.value is None}
+    def _deleted_keys(self) -> set[bytes | None]:
+        records = (self._written[crc].first_record for _, crc in self._acknowledged)
+        return {record.key for record in records if record.value is None}
 
 
 def readable_ids(logs: Logs) -> set[BatchId]:

@@ -30,6 +30,8 @@ LENGTH_END = 12
 _CONTROL_FLAG = 0x20
 _CONTROL_TYPE_POSITION = HEADER.size + 8
 """The position of the lower byte of a marker's type. Five fields of one byte and the key's version precede the type."""
+_TOMBSTONE = re.compile(rb".\x00[\x80-\xff]*[\x00-\x7f]\x00.(\d+)\x01\x00", re.DOTALL)
+"""Matches a record's length, attributes, timestamp delta, offset delta, numeric key, null value and empty headers."""
 _ABORTED_TRANSACTION = struct.Struct(">hqqqq")
 _BOUNDS_HEADER = struct.Struct("=Q16xQ64x")
 """The format and the checksum in the first row of `log-bounds`."""
@@ -59,6 +61,8 @@ class Batch:
     commits: bool | None
     is_empty: bool = False
     leader_epoch: int = 0
+    deleted_key: bytes | None = None
+    """The key of a tombstone. It identifies the batch, whose checksum the cleaner changes."""
 
     @property
     def id(self) -> BatchId:
@@ -116,6 +120,7 @@ def batch_at(data: bytes, position: int, *, verifies_checksum: bool = True) -> B
         return None
     if verifies_checksum and crc32c(data[position + CHECKSUM_START : end]) != crc:
         return None
+    tombstone = _TOMBSTONE.fullmatch(data, position + HEADER.size, end)
     return Batch(
         position=position,
         size_bytes=end - position,
@@ -126,6 +131,7 @@ def batch_at(data: bytes, position: int, *, verifies_checksum: bool = True) -> B
         commits=data.startswith(b"\1", position + _CONTROL_TYPE_POSITION) if attributes & _CONTROL_FLAG and count else None,
         is_empty=count == 0,
         leader_epoch=epoch,
+        deleted_key=tombstone[1] if tombstone else None,
     )
 
 

@@ -111,3 +111,34 @@ def test_a_decompression_bomb_does_not_allocate_its_full_size(tmp_path: Path) ->
     done = subprocess.run([sys.executable, "-c", MEASURE_BOMBS, tmp_path], capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
     assert int(done.stdout) * 1024 < 64 * MEGABYTE
+
+
+DECOMPRESS_WITH_LITTLE_MEMORY = """
+import pathlib, resource, sys, cramjam
+from raftkafka.storage.batches.compression import Compression, inflate
+
+frame = sys.stdin.buffer.read()
+used_bytes = int(pathlib.Path("/proc/self/statm").read_text().split()[0]) * resource.getpagesize()
+resource.setrlimit(resource.RLIMIT_AS, (used_bytes + int(sys.argv[2]), resource.getrlimit(resource.RLIMIT_AS)[1]))
+resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+inflate(Compression[sys.argv[1]], frame, 2**30)
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not Path("/proc/self/statm").exists(), reason="only Linux limits the address space")
+@pytest.mark.parametrize("free_bytes", [0, 3 * MEGABYTE // 2, 8 * MEGABYTE])
+@pytest.mark.parametrize("codec", CODECS)
+def test_a_lack_of_memory_is_not_corruption(codec: Compression, free_bytes: int) -> None:
+    """The cleaner would keep the batch unread, and still remove the tombstones of its keys. Rust may abort the process instead."""
+    command = [sys.executable, "-c", DECOMPRESS_WITH_LITTLE_MEMORY, codec.name, str(free_bytes)]
+    done = subprocess.run(command, input=compress(codec, bytes(32 * MEGABYTE)), capture_output=True)
+    assert b"CorruptRecord" not in done.stderr
+    assert b"MemoryError" in done.stderr or b"memory allocation of" in done.stderr, done.stderr
+
+
+def test_a_library_that_cannot_be_loaded_is_not_corruption(monkeypatch: pytest.MonkeyPatch) -> None:
+    frame = compress(Compression.ZSTD, TEXT)
+    monkeypatch.setitem(sys.modules, "cramjam", None)
+    with pytest.raises(ImportError):
+        decompress(Compression.ZSTD, frame)

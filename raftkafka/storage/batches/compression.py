@@ -2,6 +2,7 @@
 
 Invariants
 - Decompression stops at the given limit, so a malicious batch costs at most that much memory.
+- Only invalid data raises `CorruptRecord`, because the cleaner and the lookups skip such a batch. A lack of memory does not.
 - The Java client and librdkafka can read the output of `compress`, and `decompress` can read the output of both.
 - cramjam is imported on first use, because it costs memory and startup time and many brokers never need it.
 
@@ -33,6 +34,8 @@ LZ4_MIN_HIGH_COMPRESSION_LEVEL = 3
 XERIAL_MAGIC = b"\x82SNAPPY\x00"
 XERIAL_HEADER = XERIAL_MAGIC + struct.pack(">ii", 1, 1)
 XERIAL_BLOCK_BYTES = 32 * 1024
+_FAILED_ALLOCATION_TEXTS = ("Error -4 ", "out of memory", "ERROR_allocation_failed", "not enough memory")
+"""How zlib, Rust's I/O, LZ4 and zstd report a failed allocation. They use the same exception class as for invalid data."""
 
 
 class Compression(enum.IntEnum):
@@ -75,7 +78,11 @@ def inflate(codec: Compression, data: Buffer, limit_bytes: int) -> bytes | None:
         return bytes(data)
     try:
         plain = _INFLATE[codec](bytes(data), limit_bytes)
+    except (MemoryError, ImportError, OSError):  # These describe the process, which may lack a file descriptor to import cramjam.
+        raise
     except Exception as error:  # Each library has its own exception classes for invalid data.
+        if any(text in str(error) for text in _FAILED_ALLOCATION_TEXTS):
+            raise MemoryError(f"there is not enough memory to decompress the {codec.name.lower()} data") from error
         raise CorruptRecord(f"the {codec.name.lower()} data is damaged: {error}") from None
     return plain if plain is None or len(plain) <= limit_bytes else None
 

@@ -7,6 +7,7 @@ Invariants
   the broker epoch.
 - A registration without the previous broker epoch is *unclean*: the broker may have lost records, so it leaves every ISR and ELR (KIP-966).
   A broker sends its previous epoch after a graceful shutdown, or after a crash without a host reboot, if all its logs are complete.
+  A process that never learned its epoch passes on the one before.
 - A copy of a broker's files that registers uncleanly is not elected as the last known leader. The controller compares the logs instead.
 - A broker that asks to be fenced keeps its leaderships until every broker that could take over has contacted this controller or is fenced.
 - A broker may finish its controlled shutdown only when it leads no partitions and all other live brokers have applied that change.
@@ -87,7 +88,7 @@ def decide_register(
             "heartbeat manager expires the broker's session."
         )
         raise ApiError(ErrorCode.DUPLICATE_BROKER_REGISTRATION, reason)
-    unclean = old is None or request.previous_broker_epoch != old.broker_epoch
+    unclean = old is None or not _has_all_records(request, old)
     if settings.unsafe_skips(Rule.EXCLUDE_UNCLEAN_FROM_ELR):
         unclean = False
     before = Decision()
@@ -107,6 +108,20 @@ def decide_register(
             *observe_changes(image, changes),
         ],
     )
+
+
+def _has_all_records(request: RegisterBroker, old: BrokerRegistration) -> bool:
+    """Returns whether a broker has lost nothing since its last registration.
+
+    A process may exit before it learns that the controller has registered it. It has then changed no log, and has left the broker epoch of
+    its predecessor. Its files still list both processes (`storage/recovery/incarnations.py`). So does a copy that was made
+    while that process started, although the original has changed since.
+    """
+    earlier_ids = request.earlier_incarnation_ids or ()
+    has_missed_response = len(earlier_ids) > 1 and old.incarnation_id in earlier_ids
+    if has_missed_response and not request.may_be_copy:
+        return 0 <= request.previous_broker_epoch <= old.broker_epoch
+    return request.previous_broker_epoch == old.broker_epoch
 
 
 def _validate_registration(image: MetadataImage, request: RegisterBroker) -> None:

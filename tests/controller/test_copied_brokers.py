@@ -42,6 +42,31 @@ def test_last_leader_leads_at_once_only_if_its_files_list_its_last_process(world
     assert world.partition("t").leader == (1 if lists_last_process else NO_NODE)
 
 
+@pytest.mark.parametrize(
+    ("listed", "files", "stays_eligible"),
+    [
+        (b"AB", "intact", True),
+        (b"AB", "incomplete", False),
+        (b"AB", "copied", False),
+        (b"A", "intact", False),
+        (b"B", "intact", False),
+        (b"AC", "intact", False),
+    ],
+)
+def test_broker_stays_eligible_if_its_last_process_has_missed_the_response_to_its_registration(listed, files, stays_eligible):
+    world = World(min_insync_replicas=2).join(2, 3)
+    known_epoch = world.register(1, incarnation=b"A" * 16).broker_epoch
+    world.heartbeat(1)
+    world.create("t", [(1, 2, 3)])
+    for node_id in (3, 1, 2):
+        world.kill(node_id)
+    world.register(1, incarnation=b"B" * 16, previous_epoch=known_epoch)
+    earlier_ids = tuple(bytes([letter]) * 16 for letter in listed)
+    previous_epoch = -1 if files == "incomplete" else known_epoch
+    world.register(1, previous_epoch=previous_epoch, is_copy=files == "copied", earlier_incarnations=earlier_ids)
+    assert (1 in world.partition("t").elr) == stays_eligible
+
+
 def test_copy_with_the_current_broker_epoch_leads_at_once(world: World) -> None:
     world.register(1, previous_epoch=world.image.brokers[NodeId(1)].broker_epoch, is_copy=True)
     world.heartbeat(1)

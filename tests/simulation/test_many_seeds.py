@@ -51,6 +51,10 @@ def test_new_disk_is_formatted_although_another_fault_fills_it() -> None:
     check("search", "--seed", "602532436", count=1)
 
 
+def test_graceful_shutdown_during_a_registration_keeps_the_last_replica_eligible() -> None:
+    check("search", "--seed", "576198251", count=1)
+
+
 def test_random_seeds_pass() -> None:
     check("all", "--fresh", count=RANDOM_SEEDS)
 

@@ -118,7 +118,9 @@ def _has_all_records(request: RegisterBroker, old: BrokerRegistration) -> bool:
     while that process started, although the original has changed since.
     """
     earlier_ids = request.earlier_incarnation_ids or ()
-    has_missed_response = len(earlier_ids) > 1 and old.incarnation_id in earlier_ids
+    if earlier_ids and old.incarnation_id not in earlier_ids:
+        return False  # The broker may have run with other metadata, such as a backup, which gave out the same broker epoch.
+    has_missed_response = len(earlier_ids) > 1
     if has_missed_response and not request.may_be_copy:
         return 0 <= request.previous_broker_epoch <= old.broker_epoch
     return request.previous_broker_epoch == old.broker_epoch

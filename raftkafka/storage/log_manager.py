@@ -24,7 +24,7 @@ from functools import partial
 from raftkafka.base.disk import Disk, FileWrite, Persist, write_new_file
 from raftkafka.base.errors import ApiError, CorruptRecord, DiskError, ErrorCode
 from raftkafka.base.failures import Failures
-from raftkafka.base.ids import LOST_DIRECTORY_ID, NO_DIRECTORY_ID, DirectoryId, PartitionKey, TopicId, TopicPartition
+from raftkafka.base.ids import LOST_DIRECTORY_ID, NO_DIRECTORY_ID, DirectoryId, PartitionKey, TopicPartition
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import Rule
@@ -61,7 +61,7 @@ from raftkafka.storage.lifecycle.loading import (
     finding_replaced,
     write_generation,
 )
-from raftkafka.storage.lifecycle.removal import LogRemoval, is_named_after
+from raftkafka.storage.lifecycle.removal import LogRemoval
 from raftkafka.storage.lifecycle.retention import LogRetention
 from raftkafka.storage.lifecycle.verification import LogVerification
 from raftkafka.storage.partition_log import PartitionLog
@@ -130,8 +130,6 @@ class LogManager:
         """The logs that need an examination, or whose holes have changed. The component that acts on that clears it."""
         self._without_topic_id: dict[TopicPartition, tuple[LogDirectory, str]] = {}
         """The directories that have records but no readable topic id. The metadata may show to which topic they belong."""
-        self._stray_logs: list[Mapping[TopicId, list[str]]] = []
-        """The names of the stray logs that each directory had at startup."""
         self._unchecked: dict[PartitionKey, None] = {}
         """The logs that were found at startup, until `check_assignment` has compared them with the metadata."""
         self._withdrawing: dict[LogDirectory, None] = {}
@@ -240,7 +238,6 @@ class LogManager:
                 yield from self._open_logs(directory, logs, progress)
         if self._stopping:
             return
-        self._stray_logs = [each.stray_logs for each in found.values()]
         self.moves.remove_superseded(replaced)
         self._in_each(lambda directory: self._note_without_topic_id(directory, found[directory.path].without_topic_id))
         for directory in list(self.placement.online()):
@@ -296,22 +293,14 @@ class LogManager:
             return log
         if self._stopping:  # The clean shutdown marker would vouch for a log that the shutdown neither closes nor flushes.
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, STOPPING)
-        if not is_new:
-            self._check_missing_log(key, topic, directory_id)
+        if not is_new and self.verification.may_have_had(key, directory_id):
+            self.verification.mark_incomplete(key, topic, reason="the log is missing, and starts empty")
+            self.lost = True
         try:
             return self._create_anywhere(key, topic, config, now_ms, directory_id=directory_id, is_new=is_new)
         except (ApiError, DiskError):
             self.placement.lost(key)
             raise
-
-    def _check_missing_log(self, key: PartitionKey, topic: str, directory_id: DirectoryId) -> None:
-        """Marks a replica as incomplete if it may have had records. `log-bounds` does not list a log that has become a stray log."""
-        place = str(TopicPartition(topic, key.partition))
-        stray_names = [name for each in self._stray_logs for name in each.get(key.topic_id, ()) if is_named_after(name, place)]
-        if stray_names or self.verification.may_have_had(key, directory_id):
-            hint = f"; earlier records are in {', '.join(stray_names)}" if stray_names else ""
-            self.verification.mark_incomplete(key, topic, reason=f"the log is missing, and starts empty{hint}")
-            self.lost = True
 
     def _create_anywhere(
         self, key: PartitionKey, topic: str, config: LogConfig, now_ms: int, *, directory_id: DirectoryId, is_new: bool

@@ -67,6 +67,14 @@ def test_broker_stays_eligible_if_its_last_process_has_missed_the_response_to_it
     assert (1 in world.partition("t").elr) == stays_eligible
 
 
+@pytest.mark.parametrize(("earlier_ids", "leader"), [((b"x" * 16,), NO_NODE), ((), 1)], ids=["other process", "earlier release"])
+def test_same_broker_epoch_from_other_metadata_is_no_clean_restart(world: World, earlier_ids, leader) -> None:
+    """The broker has run with a backup of the metadata, and may have turned its logs into stray logs."""
+    world.register(1, previous_epoch=world.image.brokers[NodeId(1)].broker_epoch, earlier_incarnations=earlier_ids)
+    world.heartbeat(1)
+    assert world.partition("t").leader == leader
+
+
 def test_copy_with_the_current_broker_epoch_leads_at_once(world: World) -> None:
     world.register(1, previous_epoch=world.image.brokers[NodeId(1)].broker_epoch, is_copy=True)
     world.heartbeat(1)

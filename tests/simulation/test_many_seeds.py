@@ -55,6 +55,10 @@ def test_graceful_shutdown_during_a_registration_keeps_the_last_replica_eligible
     check("search", "--seed", "576198251", count=1)
 
 
+def test_stray_log_of_an_earlier_assignment_does_not_make_a_new_replica_incomplete() -> None:
+    check("search", "--seed", "335809891", count=1)
+
+
 def test_random_seeds_pass() -> None:
     check("all", "--fresh", count=RANDOM_SEEDS)
 

@@ -6,6 +6,7 @@ import random
 
 import pytest
 
+from raftkafka.base.errors import DiskError
 from raftkafka.base.ids import DirectoryId, NodeId
 from raftkafka.storage.directories.meta_properties import MetaProperties, write_meta_properties
 from raftkafka.storage.log_manager import LogManager
@@ -43,7 +44,26 @@ def test_registration_removes_the_earlier_processes(node: TwoDirectories) -> Non
 def test_process_that_has_run_without_a_directory_is_not_listed_even_after_a_later_attempt(node: TwoDirectories) -> None:
     register(node.restart(log_dirs="a"), SECOND)
     node.restart().incarnations.begin_registration(THIRD)
-    assert node.restart().incarnations.earlier_ids == (THIRD,)
+    assert node.restart().incarnations.earlier_ids == ()
+
+
+def test_process_is_not_listed_alone_before_it_has_registered(node: TwoDirectories) -> None:
+    """The controller's registration may be that of an earlier release, which wrote no file."""
+    for directory in "ab":
+        node.disk.delete(f"{directory}/{INCARNATIONS_FILE}")
+    node.restart().incarnations.begin_registration(SECOND)
+    assert node.restart().incarnations.earlier_ids == ()
+
+
+def test_failed_write_leaves_no_outdated_list(node: TwoDirectories, monkeypatch: pytest.MonkeyPatch) -> None:
+    def fail(disk, path, data):
+        raise DiskError(path, "No space left on device")
+
+    manager = node.restart()
+    with monkeypatch.context() as patch:
+        patch.setattr(type(node.disk), "replace_file", fail)
+        register(manager, SECOND)
+    assert node.restart().incarnations.earlier_ids == ()
 
 
 def test_directory_that_stays_offline_does_not_count(node: TwoDirectories) -> None:

@@ -193,24 +193,6 @@ def test_log_is_incomplete_if_its_assigned_directory_is_gone(directory_id: Direc
     assert (key in world.manager.verification.incomplete) == is_incomplete
 
 
-@pytest.mark.parametrize("returning", [KEY, KEY._replace(partition=7), KEY._replace(topic_id=TopicId(b"a later topic id"))])
-@pytest.mark.parametrize("topic", ["events", "e" * 249], ids=["short name", "longest name"])
-def test_replica_is_incomplete_if_its_log_has_become_a_stray_log(topic: str, returning: PartitionKey) -> None:
-    """Outdated metadata has made the log a stray log, and the current metadata returns. An empty leader would truncate its followers."""
-    world = LogWorld()
-    world.manager.delete(KEY, 0, Reason.TOPIC_DELETION)
-    world.log = world.manager.create(KEY, topic, world.config, 0)
-    world.append(b"value")
-    world.manager.verification.reported()
-    world.manager.set_aside(KEY, 0, why="the partition is not in the cluster metadata")
-    world.disk.kill()
-    manager = LogManager(disk=world.disk, log_dirs=["data"])
-    manager.load(0)
-    manager.create(returning, topic, world.config, 0, is_new=False)
-    shares_name = len(topic) == 249 and returning.topic_id == KEY.topic_id  # The stray log's name has no room for the partition.
-    assert (returning in manager.verification.incomplete) == (returning == KEY or shares_name)
-
-
 @pytest.mark.parametrize("is_old_release", [False, True])
 @pytest.mark.parametrize("checkpoint", ["intact", "empty", "missing"])
 def test_clean_shutdown_proves_a_log_complete_only_with_a_record_of_its_end(checkpoint: str, is_old_release: bool) -> None:

@@ -12,13 +12,13 @@ Sources: Apache Kafka's file formats (names and suffixes).
 from __future__ import annotations
 
 from collections.abc import Callable, Generator, Sequence
-from contextlib import closing, suppress
+from contextlib import closing
 from typing import NamedTuple
 
 import attrs
 
 from raftkafka.base.disk import Disk, write_new_file
-from raftkafka.base.errors import CorruptRecord, DiskError
+from raftkafka.base.errors import CorruptRecord
 from raftkafka.base.ids import PartitionKey, TopicId, TopicPartition
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.storage.checkpoints import GENERATION_FILE, PARTITION_METADATA_FILE, decode_partition_metadata
@@ -26,7 +26,6 @@ from raftkafka.storage.directories.log_directory import LogDirectory
 from raftkafka.storage.directories.names import partition_of
 from raftkafka.storage.lifecycle.removal import DELETE_SUFFIX, is_unique_name
 from raftkafka.storage.partition_log import PartitionLog
-from raftkafka.storage.removal import STRAY_SUFFIX
 from raftkafka.storage.segment import LOG_SUFFIX
 
 FUTURE_SUFFIX = "-future"
@@ -74,8 +73,6 @@ class Found:
     """The copies left by unfinished moves."""
     without_topic_id: dict[TopicPartition, str] = attrs.field(factory=dict)
     """The names of directories that contain records but have no readable topic id."""
-    stray_logs: dict[TopicId, list[str]] = attrs.field(factory=dict)
-    """The names of the stray logs that were whole logs, and contain records."""
 
 
 def finding_logs(
@@ -91,21 +88,15 @@ def finding_logs(
             disk.delete(path)
             yield DELETE_US
             continue
-        if is_unique_name(name, STRAY_SUFFIX):
-            with suppress(CorruptRecord, DiskError):  # A stray log belongs to the operator, so its state must not fail the directory.
-                if _has_records(disk, path):
-                    found.stray_logs.setdefault(_read_topic_id(disk, path), []).append(name)
-            yield FIND_US
-            continue
         is_copy = is_unique_name(name, FUTURE_SUFFIX)
         place = partition_of(name.rpartition(".")[0] if is_copy else name)
         if place is None:
             continue
+        has_metadata = disk.exists(f"{path}/{PARTITION_METADATA_FILE}")
         yield FIND_US
         try:
-            topic_id = _read_topic_id(disk, path)
+            topic_id = decode_partition_metadata(disk.read_file(f"{path}/{PARTITION_METADATA_FILE}") if has_metadata else b"")
         except CorruptRecord as error:
-            has_metadata = disk.exists(f"{path}/{PARTITION_METADATA_FILE}")
             has_records = _has_records(disk, path)
             if has_metadata or has_records:
                 observe(observed("log-ignored", directory=path, reason=str(error)))
@@ -117,12 +108,6 @@ def finding_logs(
         generation = read_generation(disk, path) if with_generations else Generation()
         log = FoundLog(directory=directory, name=name, place=place, topic_id=topic_id, generation=generation)
         (found.copies if is_copy else found.logs).append(log)
-
-
-def _read_topic_id(disk: Disk, path: str) -> TopicId:
-    """Returns the topic id of a partition directory. Raises `CorruptRecord` if it has none."""
-    metadata_path = f"{path}/{PARTITION_METADATA_FILE}"
-    return decode_partition_metadata(disk.read_file(metadata_path) if disk.exists(metadata_path) else b"")
 
 
 def _has_records(disk: Disk, path: str) -> bool:

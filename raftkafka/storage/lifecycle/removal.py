@@ -89,12 +89,6 @@ def unique_name(name: str, suffix: str, rng: random.Random) -> str:
     return name_with_suffix(name, f".{id_to_text(random_id(rng))}{suffix}")
 
 
-def is_named_after(name: str, place: str) -> bool:
-    """Returns whether a unique name, which may be shortened, stands for this partition."""
-    _, dot, suffix = name.rpartition(".")
-    return name == name_with_suffix(place, dot + suffix)
-
-
 def is_unique_name(name: str, suffix: str) -> bool:
     """Returns whether a broker has chosen this name. An operator's directory, such as `orders-0.do-not-delete`, has no random id."""
     return name.endswith(suffix) and re.fullmatch(rf".+\.({_RANDOM_ID})", name.removesuffix(suffix)) is not None

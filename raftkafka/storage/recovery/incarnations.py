@@ -4,8 +4,11 @@ Each process has a random incarnation id (KIP-631), which the controller stores 
 id, the node has run without the directory, whose logs may therefore be outdated. Examples are a former disk that an operator has put back,
 and a snapshot of a stopped node that was rolled back. Both have their original inodes, so `running_marker.py` cannot notice them.
 
-Invariant: a process makes its id durable before it requests a registration. So neither a kill nor a power failure makes current files look
-outdated. A write that fails does, which costs only a comparison of logs after the next unclean shutdown.
+The id also shows that the node has run with other metadata since, which a broker epoch cannot, because two histories can give out the same.
+
+Invariant: a directory lists the last registered process, or none at all. So neither a kill nor a power failure makes current files look
+outdated. A directory lists none before its first registration and after a failed write, which costs only a comparison of logs after the next
+unclean shutdown.
 
 Format: one hexadecimal id per line. These are the last process that knows that it has registered, and the later ones that have tried.
 """
@@ -40,14 +43,15 @@ class Incarnations:
         self.earlier_ids = tuple(sorted(set.intersection(*listed))) if listed else ()
 
     def begin_registration(self, incarnation_id: bytes) -> None:
-        """Adds this process, unless an earlier request has done so."""
-        if self._own_id is None:
-            self._own_id = incarnation_id
+        """Adds this process to the listed ones, before its first request. Alone it would claim a registration that may never succeed."""
+        is_first_request = self._own_id is None
+        self._own_id = incarnation_id
+        if is_first_request and self.earlier_ids:
             self._write([*self.earlier_ids, incarnation_id])
 
     def registered(self) -> None:
         """Removes the earlier processes. A controller that names one of them from now on has outdated metadata."""
-        if self._own_id is not None and self.earlier_ids:
+        if self._own_id is not None:
             self._write([self._own_id])
 
     def _is_new(self, directory: LogDirectory) -> bool:
@@ -67,5 +71,9 @@ class Incarnations:
     def _write(self, incarnation_ids: Sequence[bytes]) -> None:
         text = "".join(f"{each.hex()}\n" for each in incarnation_ids)
         for directory in self._directories():
-            with contextlib.suppress(DiskError):
-                self._disk.replace_file(directory.file(INCARNATIONS_FILE), text.encode())
+            path = directory.file(INCARNATIONS_FILE)
+            try:
+                self._disk.replace_file(path, text.encode())
+            except DiskError:
+                with contextlib.suppress(DiskError):
+                    self._disk.delete(path)

@@ -4,11 +4,11 @@ Each process has a random incarnation id (KIP-631), which the controller stores 
 id, the node has run without the directory, whose logs may therefore be outdated. Examples are a former disk that an operator has put back,
 and a snapshot of a stopped node that was rolled back. Both have their original inodes, so `running_marker.py` cannot notice them.
 
-The id also shows that the node has run with other metadata since, which a broker epoch cannot, because two histories can give out the same.
+The ids also show that the node has run with other metadata since. Broker epochs cannot, because two histories can give out the same one.
 
 Invariant: a directory lists the last registered process, or none at all. So neither a kill nor a power failure makes current files look
-outdated. A directory lists none before its first registration and after a failed write, which costs only a comparison of logs after the next
-unclean shutdown.
+outdated. A directory lists none before its first registration and after a failed write, which costs only a comparison of logs after the
+next unclean shutdown.
 
 Format: one hexadecimal id per line. These are the last process that knows that it has registered, and the later ones that have tried.
 """

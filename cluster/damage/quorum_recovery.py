@@ -29,7 +29,7 @@ def recover_cluster(*, name: str) -> None:
             Nodes(layout).stop([node.node_id for node in layout.nodes])
         damage = quorum_damage(layout)
         if damage.plan is None:
-            print("The quorum is not waiting for a recovery, so no file is changed.")
+            print("No voter has reported damage that needs a recovery, so no file is changed. Stopped voters check their files next.")
         elif not damage.is_recoverable:
             raise ClusterError(rejoining_explanation(layout, damage))
         else:

@@ -114,6 +114,21 @@ def test_failed_sync_is_a_loss() -> None:
     assert world.manager.previous_broker_epoch == -1
 
 
+def test_marker_that_cannot_be_replaced_does_not_keep_the_earlier_broker_epoch(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The process may have run with a backup of the metadata. The current metadata would accept that epoch."""
+
+    def fail(disk, path, *, create=False):
+        raise DiskError(path, "No space left on device")
+
+    world = running()
+    world.restart()
+    with monkeypatch.context() as patch:
+        patch.setattr(SimDisk, "open", fail)
+        world.manager.registered(18)
+    world.restart()
+    assert world.manager.previous_broker_epoch == -1
+
+
 def two_directories() -> SimDisk:
     disk = SimDisk()
     for name in ("a", "b"):

@@ -121,7 +121,7 @@ class RunningMarker:
     def write(self, broker_epoch: int) -> None:
         """Writes the marker for this broker epoch. If the write fails, the next process counts as one that has lost data."""
         for directory in self._directories():
-            self._write(directory, _Marker(is_from_this_boot=True, broker_epoch=broker_epoch))
+            self._write_or_delete(directory, _Marker(is_from_this_boot=True, broker_epoch=broker_epoch))
 
     def renew_stamps(self) -> None:
         """Writes the markers again. Call it when this process has replaced `log-bounds`."""
@@ -132,10 +132,7 @@ class RunningMarker:
     def withdraw(self) -> None:
         """Invalidates the marker's broker epoch, because written data may have been lost."""
         for directory in self._directories():
-            withdrawn = _Marker(is_copy=self._markers.get(directory, _Marker()).is_copy)
-            if not self._write(directory, withdrawn):
-                with contextlib.suppress(DiskError):
-                    self._disk.delete(directory.file(RUNNING_FILE))
+            self._write_or_delete(directory, _Marker(is_copy=self._markers.get(directory, _Marker()).is_copy))
 
     def mark_stopped(self, directory: LogDirectory, final_bounds: bytes) -> str:
         """Records that a graceful shutdown has made the logs of a directory durable. Returns the path that the caller must fsync.
@@ -145,6 +142,12 @@ class RunningMarker:
         marker = attrs.evolve(self._markers.get(directory, _Marker()), is_stopped=True)
         self._write(directory, marker, bounds_checksum=stored_checksum(final_bounds))
         return directory.file(RUNNING_FILE)
+
+    def _write_or_delete(self, directory: LogDirectory, marker: _Marker) -> None:
+        """Replaces a marker whose broker epoch no longer vouches for the logs. Other metadata, such as a backup, may still accept it."""
+        if not self._write(directory, marker):
+            with contextlib.suppress(DiskError):
+                self._disk.delete(directory.file(RUNNING_FILE))
 
     def _write(self, directory: LogDirectory, marker: _Marker, *, bounds_checksum: int | None = None) -> bool:
         """Replaces a marker, and returns whether that succeeded. A kill or a full disk leaves the old marker in place."""

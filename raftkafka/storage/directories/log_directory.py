@@ -178,7 +178,10 @@ class LogDirectory:
 
     def not_written(self, path: str) -> None:
         """Records that a checkpoint write has failed or is unfinished, so that the file is written again next time."""
-        self._written.pop(path.rpartition("/")[2], None)
+        name = path.rpartition("/")[2]
+        self._changed[name] = None
+        if name in self._written:
+            self._written[name] = b""  # The file may exist with any content, so it must be replaced even if it has no offsets.
 
     def _loading_offsets(
         self, disk: Disk, name: str, observe: Callable[[ObservedEvent], None]

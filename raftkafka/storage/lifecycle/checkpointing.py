@@ -163,7 +163,13 @@ class LogCheckpoints:
         previous = directory.last_checkpoint
         for path in filter(self._flushes.supersede, map(directory.file, CHECKPOINTS)):
             directory.not_written(path)
-        for write in directory.changed_checkpoints():
-            self._disk.replace_file(write.path, write.data)
+        writes = directory.changed_checkpoints()
+        try:
+            for write in writes:
+                self._disk.replace_file(write.path, write.data)
+        except DiskError:
+            for write in writes:
+                directory.not_written(write.path)
+            raise
         if directory.last_checkpoint is not previous:
             directory.mark_durable(directory.last_checkpoint)

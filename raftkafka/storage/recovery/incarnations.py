@@ -7,8 +7,8 @@ and a snapshot of a stopped node that was rolled back. Both have their original 
 The ids also show that the node has run with other metadata since. Broker epochs cannot, because two histories can give out the same one.
 
 Invariant: a directory lists the last registered process, or none at all. So neither a kill nor a power failure makes current files look
-outdated. A directory lists none before its first registration and after a failed write, which costs only a comparison of logs after the
-next unclean shutdown.
+outdated. A directory lists none before its first registration and after a failed write. The controller then judges by the broker epoch
+alone, and compares the logs if the restart is unclean.
 
 Format: one hexadecimal id per line. These are the last process that knows that it has registered, and the later ones that have tried.
 """

@@ -144,7 +144,7 @@ class RunningMarker:
         return directory.file(RUNNING_FILE)
 
     def _write_or_delete(self, directory: LogDirectory, marker: _Marker) -> None:
-        """Replaces a marker whose broker epoch no longer vouches for the logs. Other metadata, such as a backup, may still accept it."""
+        """Replaces a marker, or else deletes it. Other metadata, such as a backup, would still accept its old broker epoch."""
         if not self._write(directory, marker):
             with contextlib.suppress(DiskError):
                 self._disk.delete(directory.file(RUNNING_FILE))

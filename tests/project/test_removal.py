@@ -20,6 +20,7 @@ OTHER_FILES = {
     "storage/directories/replacement.py:replace_log": "a complete copy, which gets its name",
     "storage/index.py:_truncate": "indexes",
     "storage/lifecycle/loading.py:finding_logs": "directories that were renamed for deletion, or have no records",
+    "storage/recovery/incarnations.py:_write": "the list of incarnation ids",
     "storage/lifecycle/removal.py:set_aside": "a stray log, which is only renamed",
     "storage/lifecycle/removal.py:tick": "files that were renamed for deletion",
     "storage/lifecycle/verification.py:_stop_recording": "log-bounds",

@@ -547,7 +547,7 @@ class LogManager:
         for log in self._logs_in(directory):
             self._checkpoints.note(directory, log)
         bounds = self.verification.final_write(directory)
-        writes = [*directory.changed_checkpoints(), bounds, _marker(directory, broker_epoch)]
+        writes = [*directory.changed_checkpoints(), *self.incarnations.missing_writes(directory), bounds, _marker(directory, broker_epoch)]
         self._flushes.begin(Flush(directory=directory), writes=writes, syncs=[self._running.mark_stopped(directory, bounds.data)])
 
     # Loading.

@@ -8,10 +8,12 @@ import pytest
 
 from raftkafka.base.errors import DiskError
 from raftkafka.base.ids import DirectoryId, NodeId
+from raftkafka.base.scheduler import run_to_completion
 from raftkafka.storage.directories.meta_properties import MetaProperties, write_meta_properties
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.recovery.incarnations import INCARNATIONS_FILE
 from tests.storage.test_log_directories import TwoDirectories
+from tests.storage.test_log_manager import persists
 
 FIRST, SECOND, THIRD = (bytes([number]) * 16 for number in (1, 2, 3))
 
@@ -19,6 +21,14 @@ FIRST, SECOND, THIRD = (bytes([number]) * 16 for number in (1, 2, 3))
 def register(manager: LogManager, incarnation_id: bytes) -> None:
     manager.incarnations.begin_registration(incarnation_id)
     manager.registered(incarnation_id[0])
+
+
+def shut_down(node: TwoDirectories) -> None:
+    run_to_completion(node.manager.closing(node.broker_epoch))
+    while not node.manager.shut_down:
+        for persist in persists(node.manager):
+            node.disk.persist(persist)
+            node.manager.persisted(persist.token)
 
 
 @pytest.fixture
@@ -55,7 +65,10 @@ def test_process_is_not_listed_alone_before_it_has_registered(node: TwoDirectori
     assert node.restart().incarnations.earlier_ids == ()
 
 
-def test_failed_write_leaves_no_outdated_list(node: TwoDirectories, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("shuts_down", [False, True])
+def test_failed_write_leaves_no_list_until_a_graceful_shutdown(
+    node: TwoDirectories, monkeypatch: pytest.MonkeyPatch, shuts_down: bool
+) -> None:
     def fail(disk, path, data):
         raise DiskError(path, "No space left on device")
 
@@ -63,7 +76,15 @@ def test_failed_write_leaves_no_outdated_list(node: TwoDirectories, monkeypatch:
     with monkeypatch.context() as patch:
         patch.setattr(type(node.disk), "replace_file", fail)
         register(manager, SECOND)
-    assert node.restart().incarnations.earlier_ids == ()
+    if shuts_down:
+        shut_down(node)
+    assert node.restart().incarnations.earlier_ids == ((SECOND,) if shuts_down else ())
+
+
+def test_shutdown_before_the_registration_keeps_the_predecessor(node: TwoDirectories) -> None:
+    node.restart().incarnations.begin_registration(SECOND)
+    shut_down(node)
+    assert node.restart().incarnations.earlier_ids == (FIRST, SECOND)
 
 
 def test_directory_that_stays_offline_does_not_count(node: TwoDirectories) -> None:

@@ -7,8 +7,8 @@ and a snapshot of a stopped node that was rolled back. Both have their original 
 The ids also show that the node has run with other metadata since. Broker epochs cannot, because two histories can give out the same one.
 
 Invariant: a directory lists the last registered process, or none at all. So neither a kill nor a power failure makes current files look
-outdated. A directory lists none before its first registration and after a failed write. The controller then judges by the broker epoch
-alone, and compares the logs if the restart is unclean.
+outdated. A directory lists none before its first registration and from a failed write until a graceful shutdown. The controller then
+judges by the broker epoch alone, and compares the logs if the restart is unclean.
 
 Format: one hexadecimal id per line. These are the last process that knows that it has registered, and the later ones that have tried.
 """
@@ -19,7 +19,7 @@ import contextlib
 import re
 from collections.abc import Callable, Iterable, Sequence
 
-from raftkafka.base.disk import Disk
+from raftkafka.base.disk import Disk, FileWrite
 from raftkafka.base.errors import DiskError
 from raftkafka.storage.directories.log_directory import LogDirectory
 from raftkafka.storage.recovery.running_marker import RUNNING_FILE
@@ -36,6 +36,7 @@ class Incarnations:
         self._disk = disk
         self._directories = directories
         self._own_id: bytes | None = None
+        self._is_registered = False
 
     def load(self) -> None:
         """Reads the files. One that is missing or unreadable lists no process."""
@@ -52,7 +53,14 @@ class Incarnations:
     def registered(self) -> None:
         """Removes the earlier processes. A controller that names one of them from now on has outdated metadata."""
         if self._own_id is not None:
+            self._is_registered = True
             self._write([self._own_id])
+
+    def missing_writes(self, directory: LogDirectory) -> list[FileWrite]:
+        """Returns the write that has failed at the registration, if any. A graceful shutdown repeats it."""
+        if self._own_id is None or not self._is_registered or self._read(directory) == {self._own_id}:
+            return []
+        return [FileWrite(directory.file(INCARNATIONS_FILE), _encode([self._own_id]))]
 
     def _is_new(self, directory: LogDirectory) -> bool:
         """Returns whether no broker has used a directory yet. An added disk does not make the others outdated."""
@@ -69,11 +77,14 @@ class Incarnations:
         return {bytes.fromhex(line.decode()) for line in re.findall(rb"^[0-9a-f]{32}$", text, re.MULTILINE)}
 
     def _write(self, incarnation_ids: Sequence[bytes]) -> None:
-        text = "".join(f"{each.hex()}\n" for each in incarnation_ids)
         for directory in self._directories():
             path = directory.file(INCARNATIONS_FILE)
             try:
-                self._disk.replace_file(path, text.encode())
+                self._disk.replace_file(path, _encode(incarnation_ids))
             except DiskError:
                 with contextlib.suppress(DiskError):
                     self._disk.delete(path)
+
+
+def _encode(incarnation_ids: Sequence[bytes]) -> bytes:
+    return "".join(f"{each.hex()}\n" for each in incarnation_ids).encode()

@@ -10,6 +10,7 @@ from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.group.classic_group import ClassicGroup
 from raftkafka.simulation.search.searches import SEARCHES
 from raftkafka.simulation.world import Violation
+from raftkafka.storage.directories.log_directory import LogDirectory
 from raftkafka.storage.producers import ProducerStates
 from raftkafka.transaction.markers import MarkerQueue
 
@@ -130,6 +131,12 @@ def test_log_search_finds_producers_that_never_expire(monkeypatch: pytest.Monkey
     monkeypatch.setattr(ProducerStates, "expire", lambda *arguments: 0)
     failure = first_failure("log")
     assert failure is not None and failure.invariant == "producer-expiry"
+
+
+def test_log_search_finds_a_checkpointed_offset_that_a_recreated_topic_inherits(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(LogDirectory, "not_written", lambda directory, path: None)
+    failure = first_failure("log")
+    assert failure is not None and "the topic is deleted and created again" in failure.__notes__[0]
 
 
 def test_group_search_finds_offsets_that_expire_while_the_group_reads(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -21,6 +21,8 @@ def check_state(log: PartitionLog, model: LogModel) -> None:
     require(log.offline_reason is None, "log-online", f"the log is offline: {log.offline_reason}")
     require_equal((log.log_start_offset, log.log_end_offset), (model.start_offset, model.end_offset), "log-offsets", "the log's range")
     require(log.recovery_point <= log.log_end_offset, "log-offsets", f"the recovery point {log.recovery_point} is beyond the log's end")
+    is_cleanable = log.clean_end_offset <= max(model.cleanable_end, model.start_offset)
+    require(is_cleanable, "compaction", f"the log counts as clean up to {log.clean_end_offset}, where the cleaner has never been")
     for entry in log.producers.entries:
         require(entry.producer_id in model.producers, "producer-state", f"producer {entry.producer_id} has state, but no batch")
     for producer_id, producer in model.producers.items():

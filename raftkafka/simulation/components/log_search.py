@@ -45,7 +45,7 @@ from raftkafka.storage.record_batch import (
 from raftkafka.storage.removal import Reason
 
 STEPS = 120
-KEY = PartitionKey(TopicId(b"the-topic-id-16b"), 0)
+STEPS_AFTER_RECREATION = 25
 TOPIC = "events"
 IDEMPOTENT_IDS, TRANSACTIONAL_IDS = (11, 12), (21, 22, 23)
 CHECK_INTERVAL_MS = 100
@@ -63,6 +63,10 @@ def run_seed(seed: int, disabled_rules: Rules) -> None:
         search = LogSearch(walk, disabled_rules)
         walk.run(search.operations(), search.check, steps=STEPS)
         search.check_contents()
+        if walk.chance(0.5):
+            search.recreate_topic()
+            walk.run(search.operations(), search.check, steps=STEPS_AFTER_RECREATION)
+            search.check_contents()
 
 
 def _as_cleaned_by_a_leader(batch: ModelBatch) -> bytes:
@@ -81,6 +85,7 @@ class LogSearch:
         self._walk = walk
         self._rng = rng = walk.rng
         self._model = LogModel()
+        self._key = PartitionKey(TopicId(b"the-topic-id-16b"), 0)
         self._disk = SimDisk()
         self._log_dirs = rng.choice((["data"], ["data"], ["data", "data-2"]))
         for path in self._log_dirs:
@@ -144,7 +149,7 @@ class LogSearch:
 
     @property
     def _log(self) -> PartitionLog:
-        log = self._manager.get(KEY)
+        log = self._manager.get(self._key)
         assert log is not None, "the log manager has lost the log"
         return log
 
@@ -346,6 +351,18 @@ class LogSearch:
         self._log.advance_log_start(offset)
         model.advance_start(offset)
 
+    def recreate_topic(self) -> None:
+        """Deletes the topic and creates one with the same name, whose log must inherit nothing. Earlier fsyncs may still be pending."""
+        self._walk.note("the topic is deleted and created again")
+        self._manager.delete(self._key, self._now_ms, Reason.TOPIC_DELETION)
+        if self._walk.chance(0.7):
+            self._manager.checkpoint({})
+        if self._walk.chance(0.3):
+            self._complete_fsyncs()
+        self._model = LogModel()
+        self._key = PartitionKey(TopicId(random_id(self._rng)), 0)
+        self._manager.create(self._key, TOPIC, self._config, self._now_ms)
+
     # Background work
 
     def _roll(self) -> None:
@@ -387,7 +404,7 @@ class LogSearch:
         if len(self._log_dirs) > 1:
             path = self._rng.choice(self._log_dirs)
             self._walk.note(f"the log starts to move to {path}")
-            self._manager.move(TopicPartition(TOPIC, KEY.partition), path)
+            self._manager.move(TopicPartition(TOPIC, self._key.partition), path)
 
     def _pass_time(self) -> None:
         """Advances the clock, and runs some steps of the work that is due. The rest continues between later operations."""
@@ -395,7 +412,7 @@ class LogSearch:
         self._walk.note(f"{duration_ms} ms pass")
         self._now_ms += duration_ms
         completes_fsyncs = self._walk.chance(0.7)
-        self._manager.checkpoint({KEY: self._model.high_watermark})
+        self._manager.checkpoint({self._key: self._model.high_watermark})
         for _ in range(self._rng.choice((1, 3, 30))):
             self._tick()
             if completes_fsyncs:
@@ -476,7 +493,7 @@ class LogSearch:
         plan = log.plan_flush(log.log_end_offset)
         self._disk.persist(Persist(0, writes=log.take_writes(), syncs=plan.syncs))
         log.flushed(plan.end_offset)
-        self._manager.checkpoint({KEY: self._model.high_watermark})
+        self._manager.checkpoint({self._key: self._model.high_watermark})
         self._complete_all_fsyncs()
 
     # Restarts
@@ -491,7 +508,7 @@ class LogSearch:
         manager.load(self._wall_ms)
         self._complete_all_fsyncs()
         manager.registered(BROKER_EPOCH)
-        manager.create(KEY, TOPIC, self._config, self._now_ms)
+        manager.create(self._key, TOPIC, self._config, self._now_ms)
         manager.high_watermark_of = lambda key: self._model.high_watermark
 
     def _shut_down(self) -> None:

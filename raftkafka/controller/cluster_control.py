@@ -94,6 +94,8 @@ def decide_register(
     before = Decision()
     if old is not None and old.is_active and not unclean:
         image, before = decide_correlated_failure(image, request.node_id, sessions, settings, now_ms)
+    # Files that list no process may be from an earlier release. That does not make a restart unclean, but after an unclean one nothing
+    # shows that they are the current files.
     earlier_ids = request.earlier_incarnation_ids
     has_run_with_other_files = old is not None and earlier_ids is not None and old.incarnation_id not in earlier_ids
     is_copy = unclean and (request.may_be_copy or has_run_with_other_files)

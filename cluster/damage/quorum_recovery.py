@@ -29,7 +29,9 @@ def recover_cluster(*, name: str) -> None:
             Nodes(layout).stop([node.node_id for node in layout.nodes])
         damage = quorum_damage(layout)
         if damage.plan is None:
-            print("No voter has reported damage that needs a recovery, so no file is changed. Stopped voters check their files next.")
+            print("No voter has reported damage that needs a recovery, so no file is changed.")
+            if not all(Nodes(layout).is_running(voter.node_id) for voter in voters_of(layout)):
+                print("The stopped voters check their files when they start.")
         elif not damage.is_recoverable:
             raise ClusterError(rejoining_explanation(layout, damage))
         else:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import itertools
+
 import attrs
 import pytest
 from hypothesis import given
@@ -10,6 +12,7 @@ from hypothesis import strategies as st
 from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.config.topic import LogConfig
 from raftkafka.storage.lifecycle.retention import SEGMENTS_PER_STEP, retains_records_before
+from raftkafka.storage.record_batch import NO_TIMESTAMP
 from tests.storage.log_world import DIRECTORY, SMALL, LogWorld, produced
 
 DAY_MS = 24 * 3_600_000
@@ -131,6 +134,23 @@ def test_retention_does_not_explain_that_a_peer_lacks_unexpired_records(config: 
         world.append(b"a", timestamp=timestamp)
         world.log.roll()
     assert retains_records_before(world.log, 2, wall_ms=5_000)
+
+
+def test_removed_replica_deletes_only_what_retention_deletes_with_some_segment_boundaries() -> None:
+    def log_with(timestamps: tuple[int, ...], rolls: tuple[bool, ...]) -> LogWorld:
+        world = LogWorld(LogConfig(retention_ms=2_000))
+        for timestamp, rolls_segment in zip(timestamps, rolls, strict=True):
+            world.append(b"a", timestamp=timestamp)
+            if rolls_segment:
+                world.log.roll()
+        return world
+
+    all_rolls = list(itertools.product((False, True), repeat=3))
+    for timestamps in itertools.product((NO_TIMESTAMP, 1_000, 5_000), repeat=3):
+        expired_end = max(retained(log_with(timestamps, rolls), wall_ms=5_000) for rolls in all_rolls)
+        for rolls in all_rolls:
+            log = log_with(timestamps, rolls).log
+            assert all(retains_records_before(log, offset, wall_ms=5_000) for offset in range(expired_end + 1, 4)), (timestamps, rolls)
 
 
 def test_nothing_above_the_high_watermark_is_deleted() -> None:

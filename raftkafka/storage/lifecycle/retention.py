@@ -14,12 +14,13 @@ from collections.abc import Callable, Mapping
 
 import attrs
 
-from raftkafka.base.errors import ApiError
+from raftkafka.base.errors import ApiError, CorruptRecord, DiskError
 from raftkafka.base.ids import PartitionKey
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.storage.lifecycle.removal import LogRemoval
 from raftkafka.storage.partition_log import PartitionLog
+from raftkafka.storage.record_batch import NO_TIMESTAMP
 
 LOGS_PER_STEP = 200
 SEGMENTS_PER_STEP = 20
@@ -112,9 +113,12 @@ def retains_records_before(log: PartitionLog, offset: int, *, wall_ms: int) -> b
         return False
     if not config.delete or config.retention_ms < 0:
         return True
+    earlier_segments = [segment for segment in log.segments if segment.size_bytes and segment.base_offset < offset]
     try:
+        if earlier_segments and earlier_segments[-1].first_batch_timestamp() == NO_TIMESTAMP:
+            return True  # Such records have no age of their own, so nothing shows that they have expired.
         first_unexpired = log.offset_for_timestamp(wall_ms - config.retention_ms)
-    except ApiError:
+    except (ApiError, CorruptRecord, DiskError):
         return True
     if first_unexpired is None:
         return False

@@ -157,22 +157,22 @@ class SegmentList:
         """
         excess = self.size_bytes - config.retention_bytes if config.delete and config.retention_bytes >= 0 else -1
         count = 0
-        for index, segment in enumerate(self._segments):
+        for segment in self._segments:
             if (segment.size_bytes == 0 and segment is self.active) or segment.next_offset > high_watermark:
                 break
             below_start = segment is not self.active and segment.next_offset <= log_start_offset
             too_large = excess >= segment.size_bytes
-            too_old = config.delete and 0 <= config.retention_ms < wall_ms - self._latest_time(index, wall_ms, holes)
+            too_old = config.delete and 0 <= config.retention_ms < wall_ms - self.latest_time(segment, wall_ms, holes)
             if not (below_start or too_large or too_old):
                 break
             excess -= segment.size_bytes
             count += 1
         return count
 
-    def _latest_time(self, index: int, wall_ms: int, holes: Sequence[Hole]) -> int:
+    def latest_time(self, first: LogSegment, wall_ms: int, holes: Sequence[Hole] = ()) -> int:
         """Returns a segment's max timestamp. If it has none or has a hole, the next segment counts too, and at last the current time."""
         latest = NO_TIMESTAMP
-        for segment in self._segments[index:]:
+        for segment in self.from_offset(first.base_offset):
             latest = max(latest, segment.max_timestamp)
             if segment.max_timestamp != NO_TIMESTAMP and not any(hole in holes for hole in segment.holes):
                 return latest

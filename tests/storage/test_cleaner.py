@@ -152,6 +152,15 @@ class TestLimits:
         world.clean()
         assert [record.offset for record in world.records()] == [*range(20, 28)]
 
+    def test_records_without_timestamps_are_as_young_as_the_next_ones(self) -> None:
+        world = filled(world=CompactWorld(attrs.evolve(SMALL, min_compaction_lag_ms=500)), timestamp=-1)
+        assert world.clean() == 0
+        filled(world=world, rounds=1)
+        assert world.clean() == 0
+        world.pass_time(600)
+        world.clean()
+        assert [record.offset for record in world.records()] == [*range(24, 28)]
+
     def test_log_is_not_cleaned_below_the_dirty_ratio(self) -> None:
         world = CompactWorld(attrs.evolve(SMALL, min_cleanable_dirty_ratio=0.5))
         filled(world=world, keys=40, rounds=2)

@@ -53,7 +53,7 @@ def plan_cleaning(log: PartitionLog, *, end_offset: int, wall_ms: int) -> Cleani
     end = log.segments[0].base_offset
     oldest_ms = NO_TIMESTAMP
     for segment in log.segments:
-        if segment is log.segments.active or segment.next_offset > end_offset or _is_too_young(segment, log.config, wall_ms):
+        if segment is log.segments.active or segment.next_offset > end_offset or _is_too_young(segment, log, wall_ms):
             break
         end = segment.next_offset
         if segment.next_offset <= first_dirty:
@@ -90,5 +90,6 @@ def groups(segments: Sequence[LogSegment], config: LogConfig) -> list[list[LogSe
     return grouped
 
 
-def _is_too_young(segment: LogSegment, config: LogConfig, wall_ms: int) -> bool:
-    return config.min_compaction_lag_ms > 0 and segment.max_timestamp > wall_ms - config.min_compaction_lag_ms
+def _is_too_young(segment: LogSegment, log: PartitionLog, wall_ms: int) -> bool:
+    min_lag_ms = log.config.min_compaction_lag_ms
+    return min_lag_ms > 0 and log.segments.latest_time(segment, wall_ms) > wall_ms - min_lag_ms

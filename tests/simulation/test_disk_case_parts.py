@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
+
 import attrs
 import pytest
 
@@ -198,6 +200,16 @@ def test_destroyed_batch_of_a_witness_may_vanish_only_with_consent() -> None:
         ledger.require_consent([FIRST], rest, "now")
     ledger.accept_loss(rest, after_damage=rest)
     ledger.require_consent([FIRST], rest, "now")
+
+
+@pytest.mark.parametrize("trace", ["a witness", "another replica", None])
+def test_uncommitted_batch_may_replace_only_a_batch_that_has_left_no_trace(trace: str | None) -> None:
+    ledger = ledger_with(Outcome.COMMITTED, witnesses=(1,) if trace == "a witness" else ())
+    other = log_of(FIRST, SECOND) if trace == "another replica" else log_of(FIRST)
+    ledger.damaged(before={1: log_of(FIRST, SECOND), 2: other}, after={1: log_of(FIRST), 2: other})
+    uncommitted = attrs.evolve(SECOND, crc=1)
+    with pytest.raises(Violation, match="where others were acknowledged") if trace else contextlib.nullcontext():
+        ledger.require_none_replaced([FIRST, uncommitted], [uncommitted.id], "now")
 
 
 def test_batch_that_no_producer_has_sent_is_rejected() -> None:

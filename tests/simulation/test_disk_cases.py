@@ -175,6 +175,10 @@ def test_tombstone_whose_corrupt_base_offset_lies_in_a_gap_is_not_an_invented_re
     run_seed(576197715)
 
 
+def test_uncommitted_tail_may_replace_records_that_were_removed_together_with_log_bounds() -> None:
+    run_seed(134846004)
+
+
 def test_operator_repeats_a_reassignment_that_no_controller_has_accepted() -> None:
     run_seed(602532331)
 

@@ -68,6 +68,8 @@ class Ledger:
         """The acknowledged batches that a witness had before the damage. Only the operator may give them up, even if no disk has them."""
         self.given_up: set[BatchId] = set()
         """The acknowledged batches whose loss the operator has accepted, including those that no disk had then."""
+        self._lost_unnoticed: set[BatchId] = set()
+        """The acknowledged batches without which a leader has continued, because neither they nor a trace of them was left."""
         self._latest: dict[bytes | None, int] = {}
         """The checksum of the last batch that was sent with each key."""
         self._written: dict[int, _Written] = {}
@@ -149,7 +151,8 @@ class Ledger:
         If their files come back, they diverge from that leader's log.
         """
         end_offset = max((batch.end_offset for batch in leader.batches), default=0)
-        lost = {each for each in self._acknowledged - self.expected - self._witnessed if each[0] >= end_offset}
+        self._lost_unnoticed |= self._without_trace()
+        lost = {each for each in self._without_trace() if each[0] >= end_offset}
         self.given_up |= lost
         return bool(lost)
 
@@ -253,8 +256,12 @@ class Ledger:
             raise Violation(text, invariant="no deleted key returns")
 
     def require_none_replaced(self, received: Iterable[Batch], uncommitted: Collection[BatchId], when: str) -> None:
-        """Checks that a consumer has received no uncommitted batch in place of an acknowledged one, even if a user has deleted that one."""
-        acknowledged_offsets = {base_offset for base_offset, _ in self._acknowledged | self._deleted}
+        """Checks that a consumer has received no uncommitted batch in place of an acknowledged one, even if a user has deleted that one.
+
+        A loss that no node could notice is exempt. The longest log then leads, whose tail may be uncommitted.
+        """
+        noticeable = self._acknowledged - self._lost_unnoticed - self._without_trace()
+        acknowledged_offsets = {base_offset for base_offset, _ in noticeable | self._deleted}
         if replacing := [batch.id for batch in received if batch.id in uncommitted and batch.base_offset in acknowledged_offsets]:
             text = f"{when}, a consumer receives uncommitted batches at {offsets_of(replacing)}, where others were acknowledged"
             raise Violation(text, invariant="no invented record appears")
@@ -277,6 +284,10 @@ class Ledger:
         if missing:
             text = f"{when}, a read_committed consumer does not receive the committed batches at {offsets_of(missing)}"
             raise Violation(text, invariant="a committed record stays committed")
+
+    def _without_trace(self) -> set[BatchId]:
+        """Returns the acknowledged batches that the damage has removed from every disk, and that no witness had."""
+        return self._acknowledged - self.expected - self._witnessed
 
     def _has_outcome(self, crc: int, *outcomes: Outcome) -> bool:
         transaction = self._written[crc].transaction if crc in self._written else None

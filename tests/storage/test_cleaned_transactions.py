@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import attrs
+import pytest
 
 from raftkafka.base.rules import NO_RULES
 from raftkafka.base.scheduler import run_to_completion
 from raftkafka.storage import producer_snapshots
 from raftkafka.storage.cleaner.plan import plan_cleaning
 from raftkafka.storage.cleaner.round import CleaningRound
-from raftkafka.storage.record_batch import ControlType
+from raftkafka.storage.record_batch import ControlType, build_end_transaction_marker, read_header, with_header
 from raftkafka.storage.removal import Reason
 from tests.storage.compact_world import SMALL, CompactWorld
 
@@ -92,3 +93,24 @@ def test_segment_from_before_a_compaction_keeps_its_transaction_aborted() -> Non
     world.disk.replace_file(path, backup)
     world.restart()
     assert world.committed_values()[b"key"] == b"committed" * 30
+
+
+@pytest.mark.parametrize("is_from_earlier_release", [False, True])
+def test_marker_whose_header_must_stay_becomes_an_ordinary_empty_batch(is_from_earlier_release: bool) -> None:
+    """kafka-python and aiokafka cannot pass a control batch without a record."""
+    world = CompactWorld(attrs.evolve(SMALL, delete_retention_ms=0))
+    if is_from_earlier_release:
+        marker = build_end_transaction_marker(
+            producer_id=7, producer_epoch=0, control_type=ControlType.COMMIT, coordinator_epoch=0, timestamp=world.wall_ms
+        )
+        header = read_header(marker)._replace(record_count=0, partition_leader_epoch=0)
+        world.log.append_as_follower(with_header(b"", header))
+    else:
+        world.end_transaction(ControlType.COMMIT, 7)
+    world.append((b"key", b"value"), producer_id=7, base_sequence=0)
+    for _ in range(3):
+        world.append((b"key", b"value"))
+        world.clean()
+    first = world.headers()[0]
+    assert (first.base_offset, first.record_count, first.producer_id) == (0, 0, -1)
+    assert not first.is_control and not first.is_transactional

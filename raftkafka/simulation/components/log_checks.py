@@ -5,12 +5,14 @@ from __future__ import annotations
 import random
 from collections.abc import Container, Iterable, Iterator
 
+import attrs
+
 from raftkafka.simulation.components.log_model import LogModel, ModelRecord
 from raftkafka.simulation.components.walk import require, require_equal
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.read_committed import committed_records
 from raftkafka.storage.partition_log import PartitionLog
-from raftkafka.storage.record_batch import BatchHeader, batches, decode_records
+from raftkafka.storage.record_batch import NO_PRODUCER_ID, BatchHeader, batches, decode_records
 from raftkafka.storage.removal import Reason
 
 FETCH_BYTES = (1, 300, 100_000)
@@ -47,6 +49,9 @@ def check_contents(log: PartitionLog, model: LogModel, rng: random.Random, *, wa
     history = {batch.base_offset: batch for batch in model.batches}
     for header, records in read_batches(log, rng.choice(FETCH_BYTES)):
         batch = history.get(header.base_offset)
+        require(records or not header.is_control, "log-contents", f"some clients cannot pass the empty marker at {header.base_offset}")
+        if batch is not None and batch.marker is not None and not records:  # Compaction has left only its offset and its leader epoch.
+            batch = attrs.evolve(batch, producer_id=NO_PRODUCER_ID, producer_epoch=-1)
         actual = (header.next_offset, header.partition_leader_epoch, header.producer_id, header.producer_epoch, header.base_sequence)
         expected = batch and (batch.next_offset, batch.leader_epoch, batch.producer_id, batch.producer_epoch, batch.base_sequence)
         require_equal(actual, expected, "log-contents", f"the header of the batch at {header.base_offset}")

@@ -20,9 +20,13 @@ from raftkafka.storage.batches.compression import DEFAULT_LIMIT_BYTES, Compressi
 from raftkafka.storage.batches.record_walk import walk_records
 from raftkafka.storage.record_batch import (
     COMPRESSION_MASK,
+    CONTROL_FLAG,
     DELETE_HORIZON_FLAG,
     HEADER_SIZE,
+    NO_PRODUCER_EPOCH,
+    NO_PRODUCER_ID,
     NO_TIMESTAMP,
+    TRANSACTIONAL_FLAG,
     BatchHeader,
     read_varint,
     record_time,
@@ -114,8 +118,14 @@ def batch_of(kept: Sequence[KeyedRecord], plain: bytes, header: BatchHeader, *, 
 
 
 def empty_batch(header: BatchHeader) -> bytes:
-    """Returns the batch with its header only."""
+    """Returns the batch with its header only.
+
+    A marker becomes an ordinary batch without a producer, because kafka-python and aiokafka cannot pass an empty control batch.
+    """
     attributes = header.attributes & ~(COMPRESSION_MASK | DELETE_HORIZON_FLAG)
+    if header.is_control:
+        attributes &= ~(CONTROL_FLAG | TRANSACTIONAL_FLAG)
+        header = header._replace(producer_id=NO_PRODUCER_ID, producer_epoch=NO_PRODUCER_EPOCH)
     return bytes(with_header(b"", header._replace(attributes=attributes, base_timestamp=NO_TIMESTAMP, record_count=0)))
 
 

@@ -142,7 +142,7 @@ class BatchFilter:
             return left
         if not (is_last or begins_epoch or header.last_offset in self._producer_batches.get(header.producer_id, ())):
             return b""
-        return batch if header.record_count == 0 else empty_batch(header)
+        return batch if header.record_count == 0 and not header.is_control else empty_batch(header)
 
     def _clean_marker(self, batch: bytes, header: BatchHeader, *, dispensable: bool) -> bytes:
         if header.record_count == 0:

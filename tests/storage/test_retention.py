@@ -136,9 +136,10 @@ def test_retention_does_not_explain_that_a_peer_lacks_unexpired_records(config: 
     assert retains_records_before(world.log, 2, wall_ms=5_000)
 
 
-def test_removed_replica_deletes_only_what_retention_deletes_with_some_segment_boundaries() -> None:
+@pytest.mark.parametrize("config", [LogConfig(retention_ms=2_000), LogConfig(retention_ms=-1, retention_bytes=100)])
+def test_removed_replica_deletes_only_what_retention_deletes_with_some_segment_boundaries(config: LogConfig) -> None:
     def log_with(timestamps: tuple[int, ...], rolls: tuple[bool, ...]) -> LogWorld:
-        world = LogWorld(LogConfig(retention_ms=2_000))
+        world = LogWorld(config)
         for timestamp, rolls_segment in zip(timestamps, rolls, strict=True):
             world.append(b"a", timestamp=timestamp)
             if rolls_segment:

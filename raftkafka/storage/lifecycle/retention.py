@@ -109,18 +109,30 @@ def retains_records_before(log: PartitionLog, offset: int, *, wall_ms: int) -> b
     config = log.config
     if offset <= log.log_start_offset:
         return False
-    if config.delete and 0 <= config.retention_bytes <= sum(segment.size_bytes for segment in log.segments.from_offset(offset)):
-        return False
-    if not config.delete or config.retention_ms < 0:
+    if not config.delete:
         return True
-    earlier_segments = [segment for segment in log.segments if segment.size_bytes and segment.base_offset < offset]
     try:
-        if earlier_segments and earlier_segments[-1].first_batch_timestamp() == NO_TIMESTAMP:
-            return True  # Such records have no age of their own, so nothing shows that they have expired.
-        first_unexpired = log.offset_for_timestamp(wall_ms - config.retention_ms)
+        is_too_large = 0 <= config.retention_bytes <= _bytes_from(log, offset)
+        is_too_old = config.retention_ms >= 0 and _is_older_before(log, offset, timestamp=wall_ms - config.retention_ms)
     except (ApiError, CorruptRecord, DiskError):
         return True
-    if first_unexpired is None:
-        return False
-    _, first_unexpired_offset = first_unexpired
-    return first_unexpired_offset < offset
+    return not (is_too_large or is_too_old)
+
+
+def _bytes_from(log: PartitionLog, offset: int) -> int:
+    """Returns the size of a log from the batch that contains `offset` on."""
+    segments = log.segments.from_offset(offset)
+    position, _ = segments[0].find(offset)
+    return sum(segment.size_bytes for segment in segments) - position
+
+
+def _is_older_before(log: PartitionLog, offset: int, *, timestamp: int) -> bool:
+    """Returns whether all records before an offset are known to be older than a timestamp."""
+    earlier_segments = [segment for segment in log.segments if segment.size_bytes and segment.base_offset < offset]
+    if earlier_segments and earlier_segments[-1].first_batch_timestamp() == NO_TIMESTAMP:
+        return False  # Such records have no age of their own.
+    first_younger = log.offset_for_timestamp(timestamp)
+    if first_younger is None:
+        return True
+    _, first_younger_offset = first_younger
+    return first_younger_offset >= offset

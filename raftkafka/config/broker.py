@@ -153,6 +153,13 @@ class BrokerSettings:
     log_retention_check_interval_ms: int = declare(
         LONG, 300_000, "[1,...]", doc="How often the broker looks for segments that retention allows it to delete."
     )
+    producer_id_expiration_check_interval_ms: int = declare(
+        INT,
+        600_000,
+        "[1,...]",
+        internal=True,
+        doc="How often the broker looks for idle producers. If `producer.id.expiration.ms` is shorter, each retention check does so too.",
+    )
     log_flush_offset_checkpoint_interval_ms: int = declare(
         INT, 60_000, "[0,...]", doc="How often the broker writes the recovery points of its logs to disk."
     )

@@ -101,9 +101,10 @@ def declare(
     inherits: tuple[str, ...] = (),
     kafka_default: Default | None = None,
     own: bool = False,
+    internal: bool = False,
 ) -> Default:
     """Declares an attribute of an attrs class as a config. `ConfigDef` explains the arguments."""
-    definition = ConfigDef("", config_type, default, allowed, doc, mode, inherits, kafka_default, own)
+    definition = ConfigDef("", config_type, default, allowed, doc, mode, inherits, kafka_default, own, internal=internal)
     return attrs.field(default=default, metadata={ConfigDef: definition})
 
 

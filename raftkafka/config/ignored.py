@@ -244,9 +244,6 @@ IGNORED_BROKER_CONFIGS: Mapping[str, tuple[ConfigDef, ...]] = {
         ConfigDef("log.initial.task.delay.ms", LONG, 30_000, "[0,...]", internal=True),
         ConfigDef("server.max.startup.time.ms", LONG, LONG_MAX, "[0,...]", internal=True),
     ),
-    "producer ids expire during the retention check": (
-        ConfigDef("producer.id.expiration.check.interval.ms", INT, 600_000, "[1,...]", internal=True),
-    ),
 }
 # fmt: on
 _BY_NAME = {config.name: config for configs in IGNORED_BROKER_CONFIGS.values() for config in configs}

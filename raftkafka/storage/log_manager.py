@@ -142,6 +142,7 @@ class LogManager:
             logs=self._logs,
             removal=self._removal,
             interval_ms=settings.log_retention_check_interval_ms,
+            producer_interval_ms=settings.producer_id_expiration_check_interval_ms,
             high_watermark=lambda key: self.high_watermark_of(key),  # noqa: PLW0108 (its owner sets another later)
             observe=self._emit,
             report_offline=self._report_offline,

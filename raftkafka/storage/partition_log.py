@@ -634,7 +634,6 @@ class PartitionLog:
         self._check_online()
         if not self.is_configured:
             return 0
-        self.producers.expire(wall_ms, self.config.producer_id_expiration_ms)
         count = self._segments.expired(
             self.config,
             wall_ms=wall_ms,

@@ -10,10 +10,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from raftkafka.base.ids import PartitionKey, TopicId
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.config.topic import LogConfig
+from raftkafka.simulation.disk import SimDisk
 from raftkafka.storage.lifecycle.retention import SEGMENTS_PER_STEP, retains_records_before
+from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.record_batch import NO_TIMESTAMP
-from tests.storage.log_world import DIRECTORY, SMALL, LogWorld, produced
+from tests.storage.log_world import DIRECTORY, KEY, SMALL, LogWorld, produced
 
 DAY_MS = 24 * 3_600_000
 ROLLING = attrs.evolve(SMALL, segment_bytes=1 << 20, segment_ms=1_000)
@@ -269,3 +272,28 @@ def test_in_flight_batches_are_recognised_after_a_clean_shutdown_and_retention()
     assert world.log.retention(DAY_MS, 4) > 0
     assert world.log.log_start_offset == 4
     assert world.append(b"2", producer_id=7, producer_epoch=0, base_sequence=2).duplicate
+
+
+@pytest.mark.parametrize(
+    ("retention_check_ms", "producer_check_ms", "expiration_ms", "expires_at_ms"),
+    [(100, 1_000, DAY_MS, 1_000), (300_000, 1_000, DAY_MS, 1_000), (100, 600_000, 5_000, 100)],
+)
+def test_producers_expire_at_their_own_check(
+    retention_check_ms: int, producer_check_ms: int, expiration_ms: int, expires_at_ms: int
+) -> None:
+    """Frequent retention checks must not make a log forget a producer with old timestamps, whose retry would then be duplicated."""
+    settings = BrokerSettings(
+        log_retention_check_interval_ms=retention_check_ms, producer_id_expiration_check_interval_ms=producer_check_ms
+    )
+    disk = SimDisk()
+    disk.make_dir("data")
+    manager = LogManager(disk=disk, log_dirs=["data"], settings=settings)
+    manager.load(0)
+    log = manager.create(KEY, "events", attrs.evolve(SMALL, producer_id_expiration_ms=expiration_ms), 0)
+    manager.retention.tick(0, 2 * DAY_MS)
+    log.append_as_leader(bytearray(produced(b"a", producer_id=7, producer_epoch=0, base_sequence=0)), leader_epoch=0, wall_ms=2 * DAY_MS)
+    now_ms = 0
+    while log.producers.get(7) is not None and now_ms < 10_000:
+        now_ms = manager.retention.next_deadline_ms()
+        manager.retention.tick(now_ms, 2 * DAY_MS + now_ms)
+    assert now_ms == expires_at_ms

@@ -1,10 +1,12 @@
 """Retention: periodically checks all logs, and removes the segments that exceed the time or size limit or lie below the log start offset.
 
+A second check, with its own interval, removes the state of idle producers.
+
 Invariants
 - A check runs in steps, so thousands of partitions or expired segments never block the node.
 - A segment's files are deleted only after the new log start offset is durable and `file.delete.delay.ms` has passed.
 
-Sources: `log.retention.check.interval.ms`. `SegmentList.expired` selects the segments.
+Sources: `log.retention.check.interval.ms`, `producer.id.expiration.check.interval.ms`. `SegmentList.expired` selects the segments.
 """
 
 from __future__ import annotations
@@ -34,6 +36,7 @@ class LogRetention:
     _logs: Mapping[PartitionKey, PartitionLog]
     _removal: LogRemoval
     _interval_ms: int
+    _producer_interval_ms: int
     _high_watermark: Callable[[PartitionKey], int]
     _observe: Callable[[ObservedEvent], None]
     _report_offline: Callable[[PartitionLog, str], None]
@@ -42,27 +45,39 @@ class LogRetention:
     retired: list[PartitionLog] = attrs.field(factory=list)
     """The logs that have expired segments. The owner calls `remove` for them once their new log start offsets are durable."""
     _due_ms: int = NEVER_MS
+    _producers_due_ms: int = NEVER_MS
+    _checks_segments: bool = False
+    _checks_producers: bool = False
     _left: deque[PartitionKey] = attrs.field(factory=deque)
 
     def begin(self) -> None:
         """Schedules the first check, once the logs are loaded."""
         self._due_ms = 0
+        self._producers_due_ms = 0
 
     def next_deadline_ms(self) -> int:
         """Returns when `tick` must be called next. That is immediately while a check is in progress."""
-        return 0 if self._left else self._due_ms
+        return 0 if self._left else min(self._due_ms, self._producers_due_ms)
 
     def tick(self, now_ms: int, wall_ms: int) -> None:
         """Starts a check that is due, or continues the current one."""
         if not self._left:
-            if now_ms < self._due_ms:
+            if now_ms < self.next_deadline_ms():
                 return
-            self._due_ms = now_ms + self._interval_ms
+            self._checks_segments = self._due_ms <= now_ms
+            if self._checks_segments:
+                self._due_ms = now_ms + self._interval_ms
+            self._checks_producers = self._producers_due_ms <= now_ms
+            if self._checks_producers:
+                self._producers_due_ms = now_ms + self._producer_interval_ms
             self._left.extend(self._logs)
         segments = 0
         for _ in range(min(LOGS_PER_STEP, len(self._left))):
             log = self._logs.get(self._left.popleft())
-            if log is not None and log.offline_reason is None:
+            if log is None or log.offline_reason is not None:
+                continue
+            self._expire_producers(log, wall_ms)
+            if self._checks_segments:
                 segments += self._apply(log, now_ms, wall_ms)
                 if segments >= SEGMENTS_PER_STEP:
                     break
@@ -77,6 +92,15 @@ class LogRetention:
                     self._report_offline(log, error.message)
                 else:
                     self._removal.schedule_files(files, due_ms=now_ms + log.config.file_delete_delay_ms)
+
+    def _expire_producers(self, log: PartitionLog, wall_ms: int) -> None:
+        """Removes a log's idle producers if that check is due. Every check does so if they expire sooner than its interval.
+
+        A producer whose records have old timestamps always looks idle. So each check can duplicate a retry, as in Apache Kafka.
+        """
+        expiration_ms = log.config.producer_id_expiration_ms
+        if log.is_configured and (self._checks_producers or expiration_ms < self._producer_interval_ms):
+            log.producers.expire(wall_ms, expiration_ms)
 
     def _apply(self, log: PartitionLog, now_ms: int, wall_ms: int) -> int:
         """Applies retention to one log, and returns the number of segments removed."""

@@ -158,7 +158,7 @@ class BrokerSettings:
         600_000,
         "[1,...]",
         internal=True,
-        doc="How often the broker looks for idle producers. If `producer.id.expiration.ms` is shorter, each retention check does so too.",
+        doc="How often the broker looks for idle producers, which each retention check also does if producer.id.expiration.ms is shorter.",
     )
     log_flush_offset_checkpoint_interval_ms: int = declare(
         INT, 60_000, "[0,...]", doc="How often the broker writes the recovery points of its logs to disk."

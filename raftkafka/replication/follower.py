@@ -26,6 +26,7 @@ from raftkafka.protocol.fetch_codec import FetchPartitionResult
 from raftkafka.replication.partition import UNKNOWN_OFFSET, Partition
 from raftkafka.replication.refetch import Refetch, deleted_end_offset_of, has_records, is_compacted, refetch_offset
 from raftkafka.replication.replicas import Replicas
+from raftkafka.storage.damage.holes import PLACEHOLDER_SEQUENCE, is_placeholder
 from raftkafka.storage.damage.lost_end import accept_end
 from raftkafka.storage.record_batch import HEADER_SIZE, batches, read_header
 from raftkafka.storage.removal import Disposal, Reason
@@ -70,7 +71,10 @@ def apply_fetched(replicas: Replicas, partition: Partition, result: FetchPartiti
     end_offset, high_watermark = log.log_end_offset, partition.high_watermark
     for buffer in result.records:
         if len(buffer) >= HEADER_SIZE:
-            if read_header(buffer).base_offset < log.log_end_offset:
+            first = read_header(buffer)
+            if first.base_sequence == PLACEHOLDER_SEQUENCE and _may_hide_records(replicas, partition, buffer):
+                return FetchAction.RETRY
+            if first.base_offset < log.log_end_offset:
                 _make_room(replicas, partition, buffer)
             if not log.append_as_follower(buffer).size_bytes:  # A leader sends only whole batches, so their length is corrupt.
                 raise CorruptRecord(f"the fetched records end within the batch at offset {log.log_end_offset}")
@@ -100,6 +104,20 @@ def become_follower(replicas: Replicas, partition: Partition) -> None:
         )
         if offset < log.log_end_offset:
             _truncate(replicas, partition, offset, reason="high-watermark" if has_epochs else "no-epochs")
+
+
+def _may_hide_records(replicas: Replicas, partition: Partition, records: Buffer) -> bool:
+    """Returns whether the fetched batches stand for a hole, whose records a stopped replica may have.
+
+    A leader of release 0.6.0 sends such placeholders if no running replica has the records. A follower that stores them counts as intact.
+    """
+    if len(records) < HEADER_SIZE or not is_placeholder(read_header(records)):
+        return False
+    registration = replicas.image.partition(partition.key)
+    if registration is None:
+        return True
+    others = set(registration.replicas) - {replicas.node_id, *registration.removing_replicas}
+    return not all(replicas.is_running(node_id, partition.key) for node_id in others)
 
 
 def _handle_error(replicas: Replicas, partition: Partition, result: FetchPartitionResult) -> FetchAction:
@@ -157,6 +175,8 @@ def _continue_refetch(replicas: Replicas, partition: Partition, refetch: Refetch
         return FetchAction.RETRY
     if result.error_code and result.error_code != ErrorCode.OFFSET_OUT_OF_RANGE:
         return _handle_error(replicas, partition, result)
+    if any(_may_hide_records(replicas, partition, buffer) for buffer in result.records):
+        return FetchAction.RETRY
     offset = refetch.next_offset
     refetch.advance(log, result)
     if refetch.next_offset < log.log_end_offset:

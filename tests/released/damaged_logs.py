@@ -139,14 +139,14 @@ def make(cluster: RealCluster, source: Path) -> dict[str, Records]:
         assert damage.wrong_records(readable, readable=readable, committed=committed) == []
         cluster.wait_healed()
         damage.set_config(cluster, ["compacted"], "cleanup.policy", "compact")
-        wait_until(lambda: all(_stand_ins(cluster, node_id, "compacted") for node_id in cluster.node_ids), what="compaction")
+        wait_until(lambda: all(stand_ins_of(cluster, node_id, "compacted") for node_id in cluster.node_ids), what="compaction")
         _append(cluster, committed, readable, "before")
 
         cluster.stop(3)
         cluster.stop(1, 2)
         _apply(cluster, UNFINISHED)
         cluster.start(1, 2)
-        wait_until(lambda: _stand_ins(cluster, 2, "waiting-with-stand-ins"), what="stand-ins on node 2")
+        wait_until(lambda: stand_ins_of(cluster, 2, "waiting-with-stand-ins"), what="stand-ins on node 2")
         _append(cluster, committed, readable, "after")
         _require_traces(cluster)
     return {"committed": committed, "readable": readable}
@@ -170,7 +170,7 @@ def _append(cluster: RealCluster, committed: Records, readable: Records, value: 
         committed[message.topic()][message.offset()] = readable[message.topic()][message.offset()] = value
 
 
-def _stand_ins(cluster: RealCluster, node_id: int, topic: str) -> list[BatchHeader]:
+def stand_ins_of(cluster: RealCluster, node_id: int, topic: str) -> list[BatchHeader]:
     try:
         segments = [path.read_bytes() for path in damage.directory_of(cluster, node_id, topic).glob("*.log")]
     except FileNotFoundError:  # The cleaner is replacing a segment.
@@ -181,8 +181,8 @@ def _stand_ins(cluster: RealCluster, node_id: int, topic: str) -> list[BatchHead
 def _require_traces(cluster: RealCluster) -> None:
     """Fails unless the release has left everything that this data is meant to have."""
     for node_id, topic in ((3, "stand-ins"), (2, "waiting-with-stand-ins"), (1, "compacted")):
-        assert sum(header.is_control for header in _stand_ins(cluster, node_id, topic)) == 2, f"the stand-in markers of {topic}"
-    assert _stand_ins(cluster, 3, "stand-ins-for-oldest")
+        assert sum(header.is_control for header in stand_ins_of(cluster, node_id, topic)) == 2, f"the stand-in markers of {topic}"
+    assert stand_ins_of(cluster, 3, "stand-ins-for-oldest")
     for topic, pattern in (("garbage-at-the-end", "*.corrupt"), ("patched-in-part", "*.corrupt"), ("unfinished-patch", "*.patched")):
         directory = damage.directory_of(cluster, 1, topic)
         wait_until(lambda directory=directory, pattern=pattern: list(directory.glob(pattern)), what=f"{pattern} in {directory.name}")

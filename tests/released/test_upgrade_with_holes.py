@@ -15,10 +15,11 @@ import pytest
 from confluent_kafka import KafkaError, Message, Producer
 
 from raftkafka.cluster.threads import BackgroundThread
-from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, poll_until, wait_until
 from tests.cluster.real_cluster import RealCluster
 from tests.released import damage
 from tests.released.damage import Records
+from tests.released.damaged_logs import stand_ins_of
 from tests.released.releases import checkout, running_from
 from tests.sweeps import with_sweep
 
@@ -28,6 +29,8 @@ SETTINGS = {"offsets.topic.num.partitions": "1", "transaction.state.log.num.part
 REPLICAS = {f"replicas-{''.join(map(str, order))}": order for order in ((1, 2, 3), (1, 3, 2), (2, 1, 3), (2, 3, 1), (3, 1, 2), (3, 2, 1))}
 """With every order of the replicas, the second upgraded node follows both an old and a new leader."""
 INTERVAL_S = 0.02
+CATCH_UP_S = 3
+"""The time that a follower gets to join the ISR by mistake."""
 
 
 class Writer:
@@ -180,6 +183,35 @@ def test_a_hole_that_only_an_upgraded_node_can_fill_is_repaired_when_the_upgrade
     for node_id in (2, 3):
         cluster.stop(node_id)
         cluster.start(node_id)
+
+    damage.wait_for_holes_only_in(cluster, ())
+    assert damage.wrong_records_of_any_replica(cluster, readable=committed, committed=committed) == []
+
+
+@pytest.mark.parametrize("has_copied_hole", with_sweep([False, True], sample=[True]))
+def test_stand_ins_of_an_old_leader_hide_no_records_of_a_stopped_replica(
+    has_copied_hole: bool, cluster: RealCluster, tmp_path: Path
+) -> None:
+    """Node 3 has the only intact replica, and is down while node 2 catches up with node 1."""
+    source = checkout("0.6.0", tmp_path / "old")
+    with running_from(source, cluster):
+        cluster.up()
+        committed = damage.fill(cluster, {"events": (1, 2, 3)})
+        cluster.stop(3)
+        cluster.stop(1, 2)
+        damage.remove_segments(damage.directory_of(cluster, 1, "events"), 5)
+        damage.remove_replica(damage.directory_of(cluster, 2, "events"))
+        cluster.start(1)
+        if has_copied_hole:
+            cluster.start(2)
+            wait_until(lambda: stand_ins_of(cluster, 2, "events"), what="stand-ins on node 2")
+            cluster.stop(2)
+    cluster.start(2)
+    poll_until(lambda: 2 in cluster.partition_view("events").isr, timeout_s=CATCH_UP_S)
+
+    cluster.start(3)
+    cluster.stop(1)
+    cluster.start(1)
 
     damage.wait_for_holes_only_in(cluster, ())
     assert damage.wrong_records_of_any_replica(cluster, readable=committed, committed=committed) == []

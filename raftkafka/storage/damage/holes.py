@@ -8,6 +8,8 @@ from raftkafka.storage.record_batch import NO_SEQUENCE, BatchHeader
 
 _MARKER_SIZES = range(78, 88)
 """The sizes of a transaction marker. The cleaner makes it longer when it sets a delete horizon, which becomes the base timestamp."""
+PLACEHOLDER_SEQUENCE = -2
+"""Release 0.6.0 sends and stores batches with this base sequence in the place of a hole."""
 
 
 @attrs.frozen(kw_only=True)
@@ -45,3 +47,8 @@ class Hole:
 def may_be_marker(header: BatchHeader) -> bool:
     """Returns whether a corrupt batch may be a transaction marker. Its control flag may be the corrupt part."""
     return header.is_control or (header.producer_id >= 0 and header.base_sequence == NO_SEQUENCE)
+
+
+def is_placeholder(header: BatchHeader) -> bool:
+    """Returns whether a batch stands for a hole. A producer can send neither an empty batch nor a marker, so it cannot imitate one."""
+    return header.base_sequence == PLACEHOLDER_SEQUENCE and (header.record_count == 0 or header.is_control)

@@ -15,14 +15,12 @@ import attrs
 
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.storage.batches.times import with_max_timestamp
-from raftkafka.storage.damage.holes import Hole
+from raftkafka.storage.damage.holes import Hole, is_placeholder
 from raftkafka.storage.leader_epochs import MAX_EPOCH_LAG, LeaderEpochCache
 from raftkafka.storage.record_batch import HEADER_SIZE, MAGIC, NO_EPOCH, NO_TIMESTAMP, BatchHeader, check_header, crc_matches, read_header
 from raftkafka.storage.recovery.segment_scan import BATCH_US, BYTES_PER_US, CHUNK_BYTES
 from raftkafka.storage.segment import IndexEntry, LogSegment
 
-_PLACEHOLDER_SEQUENCE = -2
-"""Release 0.6.0 stored batches with this base sequence in the place of a hole."""
 _SHARED_OFFSET_BYTES = 3
 """The search for a batch assumes that the base offsets of a segment begin with the same bytes."""
 _BYTES_BEFORE_MAGIC = 16
@@ -79,7 +77,7 @@ class SegmentScanner:
             if header is None:
                 position = self._next_candidate(position)
             else:
-                if not _is_placeholder(header):
+                if not is_placeholder(header):
                     self._accept(position, header)
                 position += header.size_bytes
             if self._spent_us >= _STEP_US:
@@ -201,7 +199,7 @@ class SegmentScanner:
             headers.append(header)
             position, offset = position + header.size_bytes, header.next_offset
         is_shortened = end_position == self._segment.size_bytes and self._is_incomplete_batch(start_position, start_offset)
-        is_missing = start_position == end_position or is_shortened or any(map(_is_placeholder, headers))
+        is_missing = start_position == end_position or is_shortened or any(map(is_placeholder, headers))
         has_intact_headers = position == end_position and offset <= end_offset and not is_missing
         return Hole(
             start_offset=start_offset,
@@ -242,11 +240,6 @@ class SegmentScanner:
             self._chunk_position = position
             inside = 0
         return memoryview(self._chunk)[inside : inside + length]
-
-
-def _is_placeholder(header: BatchHeader) -> bool:
-    """A producer can send neither an empty batch nor a marker, so it cannot imitate a placeholder."""
-    return header.base_sequence == _PLACEHOLDER_SEQUENCE and (header.record_count == 0 or header.is_control)
 
 
 def first_header(segment: LogSegment) -> BatchHeader | None:

@@ -59,7 +59,7 @@ from raftkafka.storage.record_batch import (
 from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
 from raftkafka.storage.recovery.checkpoint import RecoveryCheckpoint
 from raftkafka.storage.recovery.producer_replay import end_compacted_transactions, recalled_batches, replaying_producers
-from raftkafka.storage.removal import Disposal, Reason, StrayLog, rename_for_deletion
+from raftkafka.storage.removal import Disposal, Reason, StrayLog, remove_segment, rename_for_deletion
 from raftkafka.storage.segment import DELETED_SUFFIX, Extent, LogSegment
 from raftkafka.storage.segments import SegmentList
 
@@ -586,7 +586,7 @@ class PartitionLog:
         self._lower_recovery_point(0)
         self.bounds_row.write(LogBounds(min_start_offset=max(offset, self.log_start_offset)))
         with _OfflineOnFailure(self):
-            self.remove_retired(below_offset=self.log_start_offset)  # The new segment may have the same name as one of them.
+            self.remove_retired(below_offset=self.log_start_offset, overlapping=disposal)  # The new segment may have one of their names.
             self.log_start_offset = self.log_end_offset = offset
             reuses_deleted_offsets = offset < self.deleted_end_offset
             self.deleted_end_offset = min(self.deleted_end_offset, offset)
@@ -655,8 +655,11 @@ class PartitionLog:
             self._retired += self._segments.take_first(count)
         return count
 
-    def remove_retired(self, *, below_offset: int) -> list[str]:
-        """Renames the files of the segments below an offset that retention removed. Returns their paths, for later deletion."""
+    def remove_retired(self, *, below_offset: int, overlapping: Disposal = Reason.RETENTION) -> list[str]:
+        """Renames the files of the segments below an offset that retention removed. Returns their paths, for later deletion.
+
+        `overlapping` says what happens to a segment that also has records from the log start offset on.
+        """
         retired = [segment for segment in self._retired if segment.next_offset <= below_offset]
         del self._retired[: len(retired)]
         if not retired:
@@ -664,6 +667,8 @@ class PartitionLog:
         self._has_changed = True  # A graceful shutdown must make the renames durable. Otherwise the files would seem to be restored.
         with _OfflineOnFailure(self):
             for segment in retired:
+                if segment.holes and segment.reaches_past(self.log_start_offset):
+                    remove_segment(self._disk, segment, overlapping)
                 segment.close()
             # Each `.log` file is renamed first, because startup treats index files without one as leftovers of a deletion.
             paths = [path for segment in retired for path in segment.paths if self._disk.exists(path)]

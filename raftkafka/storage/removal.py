@@ -39,6 +39,10 @@ class Reason(enum.Enum):
     """The files are a copy that this broker has made of one of its logs, or the source of such a copy that is complete."""
 
 
+OVERLAPS_LOG_START = "the segment overlaps later ones, and has records that were not deleted"
+"""The reason why a segment below the log start offset moves to a stray log."""
+
+
 class StrayLog:
     """A new directory beside a log, for the records that are in its way. The broker never reads or deletes that directory."""
 

@@ -13,6 +13,7 @@ Sources: Apache Kafka's file formats.
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import NamedTuple
@@ -259,6 +260,13 @@ class LogSegment:
             if not epochs.agrees_with(header.partition_leader_epoch, header.last_offset):
                 raise CorruptRecord(f"{self.log_path}: the batch at position {position} has leader epoch {header.partition_leader_epoch}")
             offset = header.next_offset
+
+    def reaches_past(self, offset: int) -> bool:
+        """Returns whether the file has records from `offset` on, even if a later segment hides them. Raises `DiskError`."""
+        for position in (self.offset_index.last_position(), 0):  # The index may belong to a former file with this name.
+            with contextlib.suppress(CorruptRecord):
+                return any(header.next_offset > offset for _, header in self._headers_until(position, None))
+        return False
 
     def verified_end_offset(self) -> int:
         """Returns the end offset of the last batch. Raises `CorruptRecord` if the file does not end with that batch, or if the time index

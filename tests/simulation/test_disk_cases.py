@@ -179,6 +179,10 @@ def test_uncommitted_tail_may_replace_records_that_were_removed_together_with_lo
     run_seed(134846004)
 
 
+def test_segment_below_the_log_start_offset_stays_if_it_hides_later_records() -> None:
+    run_seed(700740444)
+
+
 def test_operator_repeats_a_reassignment_that_no_controller_has_accepted() -> None:
     run_seed(602532331)
 

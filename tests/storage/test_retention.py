@@ -297,3 +297,31 @@ def test_producers_expire_at_their_own_check(
         now_ms = manager.retention.next_deadline_ms()
         manager.retention.tick(now_ms, 2 * DAY_MS + now_ms)
     assert now_ms == expires_at_ms
+
+
+@pytest.mark.parametrize("is_deleted_at_startup", [False, True])
+@pytest.mark.parametrize("start_offset", [2, 3])
+def test_expired_segment_moves_to_a_stray_log_if_it_hides_later_records(is_deleted_at_startup: bool, start_offset: int) -> None:
+    """The first segment has the offsets 0 to 2, as a compaction can leave them, and the one from offset 2 on is missing."""
+    world = LogWorld()
+    for value in (b"first", b"second", b"hidden", b"last"):
+        world.append(value)
+        world.log.roll()
+    paths = [segment.log_path for segment in world.log.segments]
+    merged = b"".join(map(world.disk.read_file, paths[:3]))
+    if is_deleted_at_startup:
+        world.log.advance_log_start(start_offset)
+    world.shut_down_cleanly()
+    world.disk.replace_file(paths[0], merged)
+    world.disk.delete(paths[2])
+    world.restart()
+    world.log.advance_log_start(start_offset)
+    world.manager.high_watermark_of = lambda key: 4
+    for now_ms in (1_000_000, 2_000_000):
+        world.manager.tick(now_ms, 1_000)
+        world.manager.checkpoint({KEY: 4})
+        world.process_pending()
+
+    assert not world.disk.exists(paths[0])
+    stray_path = paths[0].replace(DIRECTORY, f"{DIRECTORY}.1-stray")
+    assert world.disk.exists(stray_path) == (start_offset == 2)

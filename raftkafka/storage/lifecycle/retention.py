@@ -23,6 +23,7 @@ from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.storage.lifecycle.removal import LogRemoval
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import NO_TIMESTAMP
+from raftkafka.storage.removal import OVERLAPS_LOG_START
 
 LOGS_PER_STEP = 200
 SEGMENTS_PER_STEP = 20
@@ -86,8 +87,9 @@ class LogRetention:
         """Schedules the deletion of the expired segments that lie below the durable log start offsets of these logs."""
         for log, start_offset in durable_start_offsets.items():
             if self._logs.get(log.key) is log and log.offline_reason is None:
+                stray = log.new_stray_log(OVERLAPS_LOG_START, self._observe)
                 try:
-                    files = log.remove_retired(below_offset=start_offset)
+                    files = log.remove_retired(below_offset=start_offset, overlapping=stray)
                 except ApiError as error:
                     self._report_offline(log, error.message)
                 else:

@@ -34,7 +34,7 @@ from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
 from raftkafka.storage.recovery.consistency import Expectation, require_bounds, requiring_consistency
 from raftkafka.storage.recovery.crash_recovery import OPEN_SEGMENT_US, CrashRecovery
-from raftkafka.storage.removal import Disposal, Reason, StrayLog, remove_segment
+from raftkafka.storage.removal import OVERLAPS_LOG_START, Disposal, Reason, StrayLog, remove_segment
 from raftkafka.storage.segment import DELETED_SUFFIX, LOG_SUFFIX, SUFFIXES, TRANSACTION_INDEX_SUFFIX, LogSegment
 
 OPEN_LOG_US = 80
@@ -200,8 +200,11 @@ class _Opening:
         if self.is_checked and not knows_files:
             why = "the segments are below the log start offset, and an operator may have put them back"
             disposal = StrayLog(self.disk, self.directory, why=why, observe=self.observe)
+        overlapping = StrayLog(self.disk, self.directory, why=OVERLAPS_LOG_START, observe=self.observe)
         while len(segments) > 1 and segments[1].base_offset <= self.log_start_offset:
-            remove_segment(self.disk, segments.pop(0), disposal)
+            segment = segments.pop(0)
+            segment.size_bytes = segment.file_size_bytes()
+            remove_segment(self.disk, segment, overlapping if segment.reaches_past(self.log_start_offset) else disposal)
             self._has_removed_segments = True
 
     def opening_intact(self, *, clean: bool, nothing_lost: bool) -> Generator[int, None, PartitionLog]:

@@ -26,7 +26,6 @@ from raftkafka.protocol.fetch_codec import FetchPartitionResult
 from raftkafka.replication.partition import UNKNOWN_OFFSET, Partition
 from raftkafka.replication.refetch import Refetch, deleted_end_offset_of, has_records, is_compacted, refetch_offset
 from raftkafka.replication.replicas import Replicas
-from raftkafka.storage.damage.holes import PLACEHOLDER_SEQUENCE, is_placeholder
 from raftkafka.storage.damage.lost_end import accept_end
 from raftkafka.storage.record_batch import HEADER_SIZE, batches, read_header
 from raftkafka.storage.removal import Disposal, Reason
@@ -71,10 +70,7 @@ def apply_fetched(replicas: Replicas, partition: Partition, result: FetchPartiti
     end_offset, high_watermark = log.log_end_offset, partition.high_watermark
     for buffer in result.records:
         if len(buffer) >= HEADER_SIZE:
-            first = read_header(buffer)
-            if first.base_sequence == PLACEHOLDER_SEQUENCE and _may_hide_records(replicas, partition, buffer):
-                return FetchAction.RETRY
-            if first.base_offset < log.log_end_offset:
+            if read_header(buffer).base_offset < log.log_end_offset:
                 _make_room(replicas, partition, buffer)
             if not log.append_as_follower(buffer).size_bytes:  # A leader sends only whole batches, so their length is corrupt.
                 raise CorruptRecord(f"the fetched records end within the batch at offset {log.log_end_offset}")
@@ -106,20 +102,6 @@ def become_follower(replicas: Replicas, partition: Partition) -> None:
             _truncate(replicas, partition, offset, reason="high-watermark" if has_epochs else "no-epochs")
 
 
-def _may_hide_records(replicas: Replicas, partition: Partition, records: Buffer) -> bool:
-    """Returns whether the fetched batches stand for a hole, whose records a stopped replica may have.
-
-    A leader of release 0.6.0 sends such placeholders if no running replica has the records. A follower that stores them counts as intact.
-    """
-    if len(records) < HEADER_SIZE or not is_placeholder(read_header(records)):
-        return False
-    registration = replicas.image.partition(partition.key)
-    if registration is None:
-        return True
-    others = set(registration.replicas) - {replicas.node_id, *registration.removing_replicas}
-    return not all(replicas.is_running(node_id, partition.key) for node_id in others)
-
-
 def _handle_error(replicas: Replicas, partition: Partition, result: FetchPartitionResult) -> FetchAction:
     code = ErrorCode(result.error_code)
     if code is ErrorCode.OFFSET_OUT_OF_RANGE:
@@ -137,9 +119,13 @@ def _copy_hole(replicas: Replicas, partition: Partition, result: FetchPartitionR
         accept_end(partition.log, leader_epoch=None)
     partition.log.append_hole(result.records[0], set(result.aborted_transactions or ()))
     replicas.mark_dirty(partition)
+    return FetchAction.MOVED if _is_marked(replicas, partition) else FetchAction.WAIT_FOR_METADATA
+
+
+def _is_marked(replicas: Replicas, partition: Partition) -> bool:
+    """Returns whether the metadata marks this replica as damaged."""
     registration = replicas.image.partition(partition.key)
-    is_marked = registration is not None and replicas.node_id in registration.damaged
-    return FetchAction.MOVED if is_marked else FetchAction.WAIT_FOR_METADATA
+    return registration is not None and replicas.node_id in registration.damaged
 
 
 def _follow_log_start(replicas: Replicas, partition: Partition, offset: int) -> bool:
@@ -173,12 +159,14 @@ def _continue_refetch(replicas: Replicas, partition: Partition, refetch: Refetch
         return _begin_showing(partition)
     if log.damage.needs_examination:
         return FetchAction.RETRY
+    if result.error_code == ErrorCode.KAFKA_STORAGE_ERROR:
+        return _follow_damaged_leader(replicas, partition, if_marked=FetchAction.RETRY)
     if result.error_code and result.error_code != ErrorCode.OFFSET_OUT_OF_RANGE:
         return _handle_error(replicas, partition, result)
-    if any(_may_hide_records(replicas, partition, buffer) for buffer in result.records):
-        return FetchAction.RETRY
     offset = refetch.next_offset
     refetch.advance(log, result)
+    if refetch.has_got_placeholder:
+        return _follow_damaged_leader(replicas, partition, if_marked=FetchAction.WAIT_FOR_METADATA)
     if refetch.next_offset < log.log_end_offset:
         return FetchAction.MOVED if refetch.next_offset > offset else FetchAction.RETRY
     registration = replicas.image.partition(partition.key)
@@ -192,6 +180,18 @@ def _continue_refetch(replicas: Replicas, partition: Partition, refetch: Refetch
         disposal = log.new_stray_log("the log is damaged, and may have records that the leader lacks", replicas.outputs.append)
     partition.refetch = None
     _truncate(replicas, partition, refetch_offset(log), reason="damaged", disposal=disposal)
+    return FetchAction.MOVED
+
+
+def _follow_damaged_leader(replicas: Replicas, partition: Partition, *, if_marked: FetchAction) -> FetchAction:
+    """Handles a leader that cannot show the records, although the metadata does not mark it. The follower keeps its log.
+
+    A controller of release 0.6.0 marks no replica, so the follower continues at its log end offset, as if both were marked. A later
+    controller keeps a marked follower out of the ISR until it has marked the leader too.
+    """
+    if _is_marked(replicas, partition):
+        return if_marked
+    partition.refetch = None
     return FetchAction.MOVED
 
 

@@ -177,20 +177,15 @@ class Replicas:
         Its broker must be unfenced and not shutting down (KIP-841), and must have fetched with the broker epoch in the metadata (KIP-903).
         Its log directory must be online (KIP-858), and it must not be damaged unless the leader is too.
         """
-        if not self.is_running(node_id, key):
-            return False
-        registration = self.image.partition(key)
-        if registration is not None and registration.must_refetch(node_id):
-            return False
-        return fetched_broker_epoch in (self.image.brokers[node_id].broker_epoch, -1) or self._unsafe_ignore_broker_epoch
-
-    def is_running(self, node_id: NodeId, key: PartitionKey) -> bool:
-        """Returns whether the broker of a replica is unfenced and not shutting down, and its log directory is online."""
         broker = self.image.brokers.get(node_id)
         if broker is None or not (broker.is_active or self._unsafe_admit_fenced):
             return False
         registration = self.image.partition(key)
-        return registration is None or not registration.directories or broker.has_online(registration.directory(node_id))
+        if registration is not None and registration.directories and not broker.has_online(registration.directory(node_id)):
+            return False
+        if registration is not None and registration.must_refetch(node_id):
+            return False
+        return fetched_broker_epoch in (broker.broker_epoch, -1) or self._unsafe_ignore_broker_epoch
 
 
 LEADER_HINT_ERRORS = frozenset({ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH})

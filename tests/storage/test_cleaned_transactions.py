@@ -8,8 +8,10 @@ import pytest
 from raftkafka.base.rules import NO_RULES
 from raftkafka.base.scheduler import run_to_completion
 from raftkafka.storage import producer_snapshots
+from raftkafka.storage.batches.keyed_records import empty_batch
 from raftkafka.storage.cleaner.plan import plan_cleaning
 from raftkafka.storage.cleaner.round import CleaningRound
+from raftkafka.storage.damage.holes import replaces_records
 from raftkafka.storage.record_batch import ControlType, build_end_transaction_marker, read_header, with_header
 from raftkafka.storage.removal import Reason
 from tests.storage.compact_world import SMALL, CompactWorld
@@ -114,3 +116,11 @@ def test_marker_whose_header_must_stay_becomes_an_ordinary_empty_batch(is_from_e
     first = world.headers()[0]
     assert (first.base_offset, first.record_count, first.producer_id) == (0, 0, -1)
     assert not first.is_control and not first.is_transactional
+
+
+def test_emptied_placeholder_of_a_marker_does_not_stand_for_records() -> None:
+    marker = build_end_transaction_marker(
+        producer_id=7, producer_epoch=0, control_type=ControlType.COMMIT, coordinator_epoch=0, timestamp=0
+    )
+    placeholder = read_header(marker)._replace(base_sequence=-2)
+    assert not replaces_records(read_header(empty_batch(placeholder)))

@@ -25,6 +25,7 @@ from raftkafka.storage.record_batch import (
     HEADER_SIZE,
     NO_PRODUCER_EPOCH,
     NO_PRODUCER_ID,
+    NO_SEQUENCE,
     NO_TIMESTAMP,
     TRANSACTIONAL_FLAG,
     BatchHeader,
@@ -125,7 +126,7 @@ def empty_batch(header: BatchHeader) -> bytes:
     attributes = header.attributes & ~(COMPRESSION_MASK | DELETE_HORIZON_FLAG)
     if header.is_control:
         attributes &= ~(CONTROL_FLAG | TRANSACTIONAL_FLAG)
-        header = header._replace(producer_id=NO_PRODUCER_ID, producer_epoch=NO_PRODUCER_EPOCH)
+        header = header._replace(producer_id=NO_PRODUCER_ID, producer_epoch=NO_PRODUCER_EPOCH, base_sequence=NO_SEQUENCE)
     return bytes(with_header(b"", header._replace(attributes=attributes, base_timestamp=NO_TIMESTAMP, record_count=0)))
 
 

@@ -192,8 +192,8 @@ class PartitionLog:
         self._flush.appended(self.config)
 
     def inherit_producers(self, source: PartitionLog) -> None:
-        """Gives an empty copy the producers whose batches `source` has all deleted, because a replay of the copy would not find them."""
-        snapshot = source.producers.encode_idle_since(self.log_end_offset)
+        """Gives an empty copy the producers' batches that `source` has deleted, because a replay of the copy would not find them."""
+        snapshot = source.producers.encode_before(self.log_end_offset)
         with _OfflineOnFailure(self):
             producer_snapshots.restore(self._disk, self.directory, snapshot, self.log_end_offset)
         self.producers.load(snapshot, self.log_end_offset)

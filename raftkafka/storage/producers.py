@@ -12,6 +12,7 @@ docs/internals/invariants.md T1, T2, D17; Apache Kafka's file formats (the snaps
 
 from __future__ import annotations
 
+import copy
 import enum
 import struct
 from collections.abc import Collection, Sequence
@@ -312,10 +313,17 @@ class ProducerStates:
         """Returns the content of a snapshot file. Like Apache Kafka's, it holds only the last batch of each producer."""
         return _encode(self._entries.values())
 
-    def encode_idle_since(self, offset: int) -> bytes:
-        """Returns a snapshot of the producers whose batches are all below `offset`."""
-        idle = [entry for entry in self._entries.values() if entry.batches and entry.batches[-1].last_offset < offset]
-        return _encode([entry for entry in idle if entry.transaction_first_offset < offset])
+    def encode_before(self, offset: int) -> bytes:
+        """Returns a snapshot of the known batches below `offset`. A truncation can make one of them its producer's last batch again."""
+        entries = []
+        for entry in self._entries.values():
+            earlier = copy.copy(entry)
+            earlier.batches = [batch for batch in entry.batches if batch.last_offset < offset]
+            if entry.transaction_first_offset >= offset:
+                earlier.transaction_first_offset = NO_OFFSET
+            if earlier.batches:
+                entries.append(earlier)
+        return _encode(entries)
 
     def load(self, data: bytes, end_offset: int) -> None:
         """Loads the state of the log below `end_offset` from a snapshot file. Raises `CorruptRecord` if the file is corrupt."""

@@ -56,8 +56,9 @@ def test_compacted_log_recovers(seed: int) -> None:
     SEARCHES["log"].run(seed, NO_RULES)
 
 
-def test_moved_log_remembers_deleted_batches_after_a_kill() -> None:
-    SEARCHES["log"].run(1774, NO_RULES)
+@pytest.mark.parametrize("seed", [1774, 935740855], ids=["of an idle producer", "after a truncation during the move"])
+def test_moved_log_remembers_deleted_batches_after_a_kill(seed: int) -> None:
+    SEARCHES["log"].run(seed, NO_RULES)
 
 
 def test_kill_may_forget_the_deleted_batch_of_an_expired_producer() -> None:

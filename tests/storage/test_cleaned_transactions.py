@@ -11,7 +11,7 @@ from raftkafka.storage import producer_snapshots
 from raftkafka.storage.batches.keyed_records import empty_batch
 from raftkafka.storage.cleaner.plan import plan_cleaning
 from raftkafka.storage.cleaner.round import CleaningRound
-from raftkafka.storage.damage.holes import replaces_records
+from raftkafka.storage.damage.holes import is_placeholder
 from raftkafka.storage.record_batch import ControlType, build_end_transaction_marker, read_header, with_header
 from raftkafka.storage.removal import Reason
 from tests.storage.compact_world import SMALL, CompactWorld
@@ -118,9 +118,9 @@ def test_marker_whose_header_must_stay_becomes_an_ordinary_empty_batch(is_from_e
     assert not first.is_control and not first.is_transactional
 
 
-def test_emptied_placeholder_of_a_marker_does_not_stand_for_records() -> None:
+def test_emptied_placeholder_of_a_marker_is_an_ordinary_empty_batch() -> None:
     marker = build_end_transaction_marker(
         producer_id=7, producer_epoch=0, control_type=ControlType.COMMIT, coordinator_epoch=0, timestamp=0
     )
     placeholder = read_header(marker)._replace(base_sequence=-2)
-    assert not replaces_records(read_header(empty_batch(placeholder)))
+    assert not is_placeholder(read_header(empty_batch(placeholder)))

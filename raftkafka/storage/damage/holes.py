@@ -8,7 +8,7 @@ from raftkafka.storage.record_batch import NO_SEQUENCE, BatchHeader
 
 _MARKER_SIZES = range(78, 88)
 """The sizes of a transaction marker. The cleaner makes it longer when it sets a delete horizon, which becomes the base timestamp."""
-_PLACEHOLDER_SEQUENCE = -2
+PLACEHOLDER_SEQUENCE = -2
 """Release 0.6.0 sends and stores batches with this base sequence in the place of a hole."""
 
 
@@ -50,10 +50,8 @@ def may_be_marker(header: BatchHeader) -> bool:
 
 
 def is_placeholder(header: BatchHeader) -> bool:
-    """Returns whether a batch stands for a hole. A producer can send neither an empty batch nor a marker, so it cannot imitate one."""
-    return header.base_sequence == _PLACEHOLDER_SEQUENCE and (header.record_count == 0 or header.is_control)
+    """Returns whether a batch stands for a hole. Even a marker may have the offset of a record, because release 0.6.0 guessed that offset.
 
-
-def replaces_records(header: BatchHeader) -> bool:
-    """Returns whether a batch is a placeholder for records, which another replica may have. The other kind repeats a lost marker."""
-    return header.record_count == 0 and is_placeholder(header)
+    A producer can send neither an empty batch nor a marker, so it cannot imitate a placeholder.
+    """
+    return header.base_sequence == PLACEHOLDER_SEQUENCE and (header.record_count == 0 or header.is_control)

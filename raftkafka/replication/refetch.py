@@ -19,7 +19,7 @@ from raftkafka.base.errors import CorruptRecord, ErrorCode
 from raftkafka.base.ids import NodeId
 from raftkafka.metadata.topics import PartitionRegistration
 from raftkafka.protocol.fetch_codec import FetchPartitionResult
-from raftkafka.storage.damage.holes import is_placeholder
+from raftkafka.storage.damage.holes import shows_hole
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import NO_TIMESTAMP, BatchHeader, batches, crc_matches
 
@@ -67,7 +67,7 @@ class Refetch:
             if header.base_offset < log.log_end_offset and not self.last_epoch <= header.partition_leader_epoch <= log.latest_epoch():
                 raise CorruptRecord(f"the batch at offset {header.base_offset} has leader epoch {header.partition_leader_epoch}")
             self.last_epoch = header.partition_leader_epoch
-            self.has_got_placeholder |= is_placeholder(header)
+            self.has_got_placeholder |= shows_hole(header, may_be_compacted=is_compacted(log))
             self._skip_to(log, header.base_offset, is_expected=is_compacted(log))
             if not has_records(header):
                 covers_hole = header.max_timestamp == NO_TIMESTAMP  # An empty batch of the cleaner keeps its timestamp.

@@ -35,7 +35,7 @@ from raftkafka.storage.batches.validation import checked_batch, read_produced_ba
 from raftkafka.storage.bounds_file import UNKNOWN_OFFSET, BoundsRow, LogBounds
 from raftkafka.storage.checkpoints import COMPACTED_KEYS_FILE, GENERATION_FILE, LEADER_EPOCH_FILE, OFFSET_GAPS_FILE, PARTITION_METADATA_FILE
 from raftkafka.storage.cleaner import swap as cleaner_swap
-from raftkafka.storage.damage.holes import PLACEHOLDER_SEQUENCE, Hole, is_placeholder
+from raftkafka.storage.damage.holes import PLACEHOLDER_SEQUENCE, Hole, shows_hole
 from raftkafka.storage.damage.lost_commits import LostCommit, placed_commits
 from raftkafka.storage.damage.markers import covering_batches, known_markers, marker_of, pass_deleted_holes
 from raftkafka.storage.damage.state import LogDamage
@@ -960,7 +960,7 @@ class PartitionLog:
             if header.producer_id >= 0 and not self._unsafe_skip_producer_state:
                 marker = read_end_transaction_marker(records, position) if header.attributes & CONTROL_FLAG else None
                 self._note_producer(header, header.base_offset, marker)
-            if header.base_sequence == PLACEHOLDER_SEQUENCE and is_placeholder(header):  # The comparison saves a call per batch.
+            if header.base_sequence == PLACEHOLDER_SEQUENCE and shows_hole(header, may_be_compacted=self.config.compact or self.has_gaps):
                 self.found_damage(f"the leader has a hole at offset {header.base_offset}")
 
     def _note_producer(self, header: BatchHeader, base_offset: int, marker: EndTransactionMarker | None) -> None:

@@ -21,7 +21,7 @@ from typing import NamedTuple
 from raftkafka.base.disk import Buffer, Disk, DiskFile
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.storage.batches.times import TimedRecord, latest_record, timed_records, with_max_timestamp
-from raftkafka.storage.damage.holes import Hole, is_placeholder
+from raftkafka.storage.damage.holes import Hole, shows_hole
 from raftkafka.storage.index import MAX_RELATIVE_OFFSET, OffsetIndex, TimeIndex, TransactionIndex
 from raftkafka.storage.leader_epochs import LeaderEpochCache
 from raftkafka.storage.record_batch import (
@@ -582,7 +582,7 @@ class LogSegment:
                     raise CorruptRecord(f"offset {header.base_offset} is out of order")
                 if not epochs.agrees_with(header.partition_leader_epoch, header.last_offset):
                     raise CorruptRecord(f"the batch at offset {header.base_offset} has leader epoch {header.partition_leader_epoch}")
-                if is_placeholder(header):
+                if shows_hole(header, may_be_compacted=True):
                     raise CorruptRecord(f"the batch at offset {header.base_offset} stands for a hole")
                 inside, end_offset = inside + header.size_bytes, header.next_offset
         except CorruptRecord as error:

@@ -91,8 +91,8 @@ HEALTHY: Mapping[str, Damage] = {
     "stand-ins-for-oldest": {1: _remove_oldest, 2: _remove_oldest, 3: remove_replica},
     "compacted": _everywhere(remove_marker_segments),
 }
-"""The topics that have no hole at the start. A log without its oldest segments only starts later. In `compacted`, the cleaner has ended the
-holes, and has left only their stand-in markers. They become holes again when a read finds them.
+"""The topics that need no operator. A log without its oldest segments only starts later. In `compacted`, the cleaner has ended the holes,
+and has left only their stand-in markers.
 """
 
 LOST: Mapping[str, Damage] = {

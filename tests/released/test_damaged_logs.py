@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.cluster, pytest.mark.long]
 
 
 def check_upgrade(cluster: RealCluster, *, readable: Records, committed: Records) -> None:
-    """Starts all nodes with this version. Only the topics of `LOST` may have holes at first."""
+    """Starts all nodes with this version. Only the topics of `LOST` may need the operator's consent."""
     cluster.up()
     damage.wait_for_holes_only_in(cluster, damaged_logs.LOST)
     assert damage.wrong_records_of_any_replica(cluster, readable=readable, committed=committed) == []

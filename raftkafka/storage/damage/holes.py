@@ -50,8 +50,14 @@ def may_be_marker(header: BatchHeader) -> bool:
 
 
 def is_placeholder(header: BatchHeader) -> bool:
-    """Returns whether a batch stands for a hole. Even a marker may have the offset of a record, because release 0.6.0 guessed that offset.
-
-    A producer can send neither an empty batch nor a marker, so it cannot imitate a placeholder.
-    """
+    """Returns whether a batch stands for a hole. A producer can send neither an empty batch nor a marker, so it cannot imitate one."""
     return header.base_sequence == PLACEHOLDER_SEQUENCE and (header.record_count == 0 or header.is_control)
+
+
+def shows_hole(header: BatchHeader, *, may_be_compacted: bool) -> bool:
+    """Returns whether a batch that a broker reads or fetches makes its log damaged.
+
+    Release 0.6.0 guessed the offsets of its placeholder markers, so they can be in the place of records. But its cleaner has also left
+    them in logs whose holes it had ended.
+    """
+    return is_placeholder(header) and not (may_be_compacted and header.record_count > 0)

@@ -361,7 +361,7 @@ class Transitions:
             return "the replica was removed, and no intact one leads"
         if partition.log.damage.is_damaged:
             return "the replica was removed before the leader had shown that it has the records"
-        if partition.log.damage.may_hide_records:
+        if partition.log.damage.has_bytes_that_a_copy_lacks():
             return "the replica was removed, and no other one has the bytes that it cannot read"
         if retains_records_before(partition.log, partition.peer_start_offset, wall_ms=now_ms + self.wall_clock_offset_ms):
             return f"the replica was removed, and another one lacks the records before offset {partition.peer_start_offset}"

@@ -237,3 +237,14 @@ def test_copy_that_has_lost_a_segment_does_not_replace_its_source(index: int) ->
     world.disk.kill()
     world.start()
     assert (world.where, world.found()) == (source, world.values)
+
+
+@pytest.mark.parametrize("has_saved_bytes", [False, True])
+def test_source_with_a_corrupt_file_of_an_earlier_release_becomes_a_stray_log(has_saved_bytes: bool) -> None:
+    world, source, target = moving()
+    if has_saved_bytes:
+        world.disk.replace_file(f"{world.log.segments[0].log_path}.73.corrupt", b"the last copy")
+    for _ in range(20):
+        world.tick()
+    assert world.where == target
+    assert any(name.endswith("-stray") for name in world.disk.list_dir(source)) == has_saved_bytes

@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 import attrs
 
 from raftkafka.base.disk import Disk
+from raftkafka.base.errors import DiskError
 from raftkafka.storage.bounds_file import LogBounds
 from raftkafka.storage.damage.holes import Hole
 from raftkafka.storage.record_batch import BatchHeader
@@ -17,6 +18,8 @@ ACCEPTED_LOSS_FILE = "accepted-loss"
 """The file in a partition's directory with the holes that an operator has accepted, one range such as `4-7` per line."""
 RESTORED_FILE = "restored-segments"
 """The empty file in a partition's directory that stands for `LogDamage.is_restored`."""
+_SAVED_BYTES_SUFFIX = ".corrupt"
+"""The suffix of the files in which release 0.6.0 kept the bytes that it took out of a segment."""
 
 
 @attrs.define(eq=False, repr=False)
@@ -73,6 +76,13 @@ class LogDamage:
     def needs_scan(self) -> bool:
         """Whether the next process must scan the whole log. No file lists the holes, so a hole ends as soon as its files are back."""
         return bool(self.holes) or self.may_hide_records or self.needs_examination or self.is_unconfirmed
+
+    def has_bytes_that_a_copy_lacks(self) -> bool:
+        """Returns whether the log's directory must become a stray log when a copy of its batches replaces it."""
+        try:
+            return self.may_hide_records or any(name.endswith(_SAVED_BYTES_SUFFIX) for name in self._disk.list_dir(self._directory))
+        except DiskError:
+            return True
 
     def is_accepted(self, hole: Hole) -> bool:
         """Returns whether an operator has accepted the loss of a hole's records."""

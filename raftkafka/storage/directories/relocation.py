@@ -212,7 +212,7 @@ class LogRelocation:
         log.close_files()
         self._observe(observed("log-moved", partition=str(move.place), source=log.directory, target=moved.directory))
         self._log_replaced(target, moved)
-        flush = Flush(directory=target, done=lambda: self._replaced.append((old, not log.damage.may_hide_records)))
+        flush = Flush(directory=target, done=lambda: self._replaced.append((old, not log.damage.has_bytes_that_a_copy_lacks())))
         self._flushes.begin(flush, syncs=[f"{moved.directory}/{PARTITION_METADATA_FILE}"])
 
 

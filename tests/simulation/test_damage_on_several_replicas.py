@@ -10,6 +10,8 @@ import pytest
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE
+from raftkafka.controller.damage_control import decide_damage_marks
+from raftkafka.controller.decision import Decision
 from raftkafka.metadata.damage_marks import Mark
 from raftkafka.replication.offset_queries import MAX_TIMESTAMP
 from raftkafka.storage.checkpoints import OFFSET_GAPS_FILE
@@ -464,6 +466,28 @@ def test_new_follower_that_copies_a_hole_is_damaged_until_the_intact_replica_ret
     cluster.kill([2])
     cluster.start(2, 3)
     assert_replicas_have(cluster, VALUES)
+
+
+def test_follower_that_has_copied_a_hole_waits_for_its_mark_in_a_new_leader_epoch_too(monkeypatch: pytest.MonkeyPatch) -> None:
+    """It would otherwise join the ISR as an intact replica, and a reassignment could delete the one that really is."""
+
+    def delay_marks_of_node_2(image, request, settings):
+        return Decision() if request.node_id == 2 else decide_damage_marks(image, request, settings)
+
+    cluster = DamagedCluster(min_isr=1)
+    for node_id in (3, 2, 1):
+        cluster.stop([node_id])
+    DAMAGES["middle segment removed"](cluster.machine(1).disk)
+    DAMAGES["directory removed"](cluster.machine(2).disk)
+    with monkeypatch.context() as patch:
+        patch.setattr("raftkafka.controller.cluster_control.decide_damage_marks", delay_marks_of_node_2)
+        cluster.start(1, 2, run_ms=3_000)
+        assert cluster.log(2).damage.is_damaged
+        cluster.stop([1])
+        cluster.start(1, run_ms=5_000)
+        assert (cluster.partition.isr, cluster.partition.damaged) == ((1,), (1,))
+    cluster.wait(lambda: 2 in cluster.partition.isr)
+    assert cluster.partition.damaged == (1, 2)
 
 
 @pytest.mark.parametrize("damage", ["directory removed", "last segment removed"])

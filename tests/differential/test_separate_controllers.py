@@ -250,6 +250,7 @@ def test_broker_decides_whether_a_topic_is_created_automatically(cluster: Setup)
 def test_broker_takes_only_the_minimum_isr_from_the_controller(cluster: Setup) -> None:
     described = cluster.describe("broker", "2")
     keys = CONFIGS.keys() - {"super.users", "leader.imbalance.check.interval.seconds", "broker.heartbeat.interval.ms"}
+    keys -= {key for key, definition in BROKER_DEFS.items() if definition.internal}  # DescribeConfigs does not list those.
     configured = {key for key in keys if described[key] == str(CONFIGS[key])}
     assert configured == (keys - {"min.insync.replicas"} if cluster.on_brokers else {"min.insync.replicas"})
 

@@ -75,6 +75,7 @@ EXCUSED_CONFIGS = {
         group.share.max.size max.connection.creation.rate max.connections max.connections.per.ip message.timestamp.after.max.ms
         message.timestamp.before.max.ms offset.metadata.max.bytes sasl.server.max.receive.size socket.request.max.bytes
     """,
+    "no producer expires in a cluster run, and the log search expires them sooner": "producer.id.expiration.check.interval.ms",
     "only the real server uses it": "connections.max.idle.ms socket.receive.buffer.bytes socket.send.buffer.bytes",
     "makes the process exit": "initial.broker.registration.timeout.ms log.dir.failure.timeout.ms",
     "concerns a request that no simulated client sends": "max.request.partition.size.limit",

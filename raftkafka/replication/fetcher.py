@@ -23,7 +23,7 @@ from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import observed
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchPartitionResult, FetchRequestData, FetchResponseData
-from raftkafka.replication.follower import UNKNOWN_EPOCH, FetchAction, apply_fetched
+from raftkafka.replication.follower import UNKNOWN_EPOCH, FetchAction, apply_fetched, awaits_mark
 from raftkafka.replication.follower_throttle import FollowerThrottle
 from raftkafka.replication.partition import NO_REPLICA, UNKNOWN_OFFSET, Partition
 from raftkafka.replication.replicas import Replicas
@@ -146,9 +146,12 @@ class LeaderFetcher:
         if self._needs_full_fetch:
             self._reset_session()
         for key in tuple(self._changed):
-            if not self.targets[key].partition.can_ack_whole_log:
+            partition = self.targets[key].partition
+            if not partition.can_ack_whole_log:
                 self._delay(key, NEVER_MS)
                 self.targets[key].awaits_flush = True
+            elif partition.log.damage.holes and awaits_mark(self._replicas, partition):
+                self._delay(key, now_ms + self._settings.replica_fetch_backoff_ms)
         if self._replicas.throttle.limits_follower and self._throttle.is_exhausted(now_ms):
             self._delay_throttled(now_ms)
         waiting = len(self._in_flight)

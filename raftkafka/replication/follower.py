@@ -114,12 +114,26 @@ def _handle_error(replicas: Replicas, partition: Partition, result: FetchPartiti
 
 
 def _copy_hole(replicas: Replicas, partition: Partition, result: FetchPartitionResult) -> FetchAction:
-    """Continues after a hole of the leader. Its next fetch must wait for its mark, or it could join the ISR as an intact replica."""
+    """Continues after a hole of the leader."""
+    if _is_marked(replicas, partition) and not partition.log.damage.may_be_damaged:
+        return FetchAction.RETRY  # A heartbeat that removes the mark may be in flight, and it must still be true when it arrives.
     if partition.log.damage.expected_end_offset:
         accept_end(partition.log, leader_epoch=None)
     partition.log.append_hole(result.records[0], set(result.aborted_transactions or ()))
     replicas.mark_dirty(partition)
-    return FetchAction.MOVED if _is_marked(replicas, partition) else FetchAction.WAIT_FOR_METADATA
+    return FetchAction.MOVED
+
+
+def awaits_mark(replicas: Replicas, partition: Partition) -> bool:
+    """Returns whether a damaged follower must not fetch yet, because it could join the ISR as an intact replica.
+
+    A controller of release 0.6.0 marks no replica, so the follower waits only if the partition has a mark.
+    """
+    registration = replicas.image.partition(partition.key)
+    if registration is None or not registration.damaged:
+        return False
+    counts_as_progress = partition.refetch is None and not partition.is_leaving
+    return counts_as_progress and partition.log.damage.is_damaged and replicas.node_id not in registration.damaged
 
 
 def _is_marked(replicas: Replicas, partition: Partition) -> bool:

@@ -309,10 +309,6 @@ class Transitions:
         if registration.leader == NO_NODE or partition.log.is_corrupt or registration.lags_behind_log(partition.log.latest_epoch()):
             self._fetchers.unassign(partition.key)
             return
-        is_marked = self._replicas.node_id in registration.damaged
-        if partition.log.damage.is_damaged and not is_marked and registration.leader in registration.damaged:
-            self._fetchers.unassign(partition.key)  # It would join the ISR as an intact replica. Its mark begins the next leader epoch.
-            return
         try:
             become_follower(self._replicas, partition)
         except ApiError as error:

@@ -490,6 +490,28 @@ def test_follower_that_has_copied_a_hole_waits_for_its_mark_in_a_new_leader_epoc
     assert cluster.partition.damaged == (1, 2)
 
 
+def test_follower_that_has_copied_a_hole_waits_for_its_mark_under_an_unmarked_leader_too(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The next leader cannot show the records either, but the controller does not know that yet."""
+
+    def mark_only_node_1(image, request, settings):
+        return decide_damage_marks(image, request, settings) if request.node_id == 1 else Decision()
+
+    cluster = DamagedCluster(min_isr=1)
+    for node_id in (3, 2, 1):
+        cluster.stop([node_id])
+    DAMAGES["middle segment removed"](cluster.machine(1).disk)
+    DAMAGES["directory removed"](cluster.machine(2).disk)
+    overwrite(1, batch=1, position=HEADER_SIZE + 8, data=b"?")(cluster.machine(3).disk)
+    with monkeypatch.context() as patch:
+        patch.setattr("raftkafka.controller.cluster_control.decide_damage_marks", mark_only_node_1)
+        cluster.start(1, 2, run_ms=3_000)
+        cluster.start(3, run_ms=5_000)
+        assert cluster.log(2).damage.is_damaged
+        assert (cluster.partition.leader, cluster.partition.isr) == (3, (3,))
+    cluster.wait(lambda: 2 in cluster.partition.isr)
+    assert cluster.partition.damaged == (1, 2, 3)
+
+
 @pytest.mark.parametrize("damage", ["directory removed", "last segment removed"])
 def test_stale_follower_is_elected_only_with_consent(damage: str) -> None:
     cluster = with_stale_follower()

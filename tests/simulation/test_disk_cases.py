@@ -23,7 +23,7 @@ from raftkafka.simulation.disk_cases.cases import (
     Write,
     WriteUncommitted,
 )
-from raftkafka.simulation.disk_cases.draw import draw_case, draw_outages, draw_with_deletion, draw_with_sequel
+from raftkafka.simulation.disk_cases.draw import draw_outages, draw_with_deletion, draw_with_prompt_reports, draw_with_sequel
 from raftkafka.simulation.disk_cases.simulated import run_case, run_seed
 from raftkafka.simulation.disk_cases.steps import CaseCluster
 
@@ -35,6 +35,10 @@ COMMIT = (Write(batch_count=1, producer=0), EndTransaction(producer=0, commits=T
 
 def run(*steps: Step, replicas: tuple[int, ...] = NODES, min_isr: int = 1) -> CaseCluster:
     return run_case(Case(seed=1, node_count=3, replicas=replicas, min_isr=min_isr, steps=steps, later_steps=COMMIT))
+
+
+def run_saved_seed(seed: int) -> None:
+    run_case(draw_with_prompt_reports(seed))
 
 
 def shut_down(*node_ids: int) -> Stop:
@@ -135,8 +139,8 @@ def test_seed_with_a_deletion_passes(seed: int) -> None:
     ],
 )
 def test_seed_with_stale_leaders_passes(seed: int) -> None:
-    assert Action.ELECT_STALE_REPLICA in draw_case(seed).steps
-    run_seed(seed)
+    assert Action.ELECT_STALE_REPLICA in draw_with_prompt_reports(seed).steps
+    run_saved_seed(seed)
 
 
 @pytest.mark.parametrize(
@@ -147,8 +151,8 @@ def test_seed_with_stale_leaders_passes(seed: int) -> None:
     ],
 )
 def test_seed_with_a_restored_tail_passes(seed: int) -> None:
-    assert Action.COMMIT_TAIL in draw_case(seed).steps
-    run_seed(seed)
+    assert Action.COMMIT_TAIL in draw_with_prompt_reports(seed).steps
+    run_saved_seed(seed)
 
 
 @pytest.mark.parametrize(
@@ -159,81 +163,86 @@ def test_seed_with_a_restored_tail_passes(seed: int) -> None:
     ],
 )
 def test_seed_with_former_files_passes(seed: int) -> None:
-    assert Action.BRING_UP in draw_case(seed).steps
+    assert Action.BRING_UP in draw_with_prompt_reports(seed).steps
+    run_saved_seed(seed)
+
+
+@pytest.mark.parametrize("seed", [417, 5, 31])
+def test_follower_that_copies_a_hole_is_not_trusted_while_its_report_is_late(seed: int) -> None:
     run_seed(seed)
 
 
 def test_replica_with_a_corrupt_batch_that_the_others_have_compacted_away_may_need_the_consent() -> None:
-    run_seed(427678593)
+    run_saved_seed(427678593)
 
 
 def test_high_watermark_of_an_equal_log_proves_that_a_diverging_tail_was_never_committed() -> None:
-    run_seed(789546603)
+    run_saved_seed(789546603)
 
 
 def test_tombstone_whose_corrupt_base_offset_lies_in_a_gap_is_not_an_invented_record() -> None:
-    run_seed(576197715)
+    run_saved_seed(576197715)
 
 
 def test_uncommitted_tail_may_replace_records_that_were_removed_together_with_log_bounds() -> None:
-    run_seed(134846004)
+    run_saved_seed(134846004)
 
 
 def test_segment_below_the_log_start_offset_stays_if_it_hides_later_records() -> None:
-    run_seed(700740444)
+    run_saved_seed(700740444)
 
 
 def test_operator_repeats_a_reassignment_that_no_controller_has_accepted() -> None:
-    run_seed(602532331)
+    run_saved_seed(602532331)
 
 
 def test_reassignment_may_remove_records_that_have_come_back_after_the_consent() -> None:
-    run_seed(526631412)
+    run_saved_seed(526631412)
 
 
 def test_partition_and_log_bounds_of_a_killed_process_are_restored() -> None:
-    run_seed(209448221)
+    run_saved_seed(209448221)
 
 
 def test_node_whose_directory_was_removed_halts_between_two_batches_of_one_step() -> None:
-    run_seed(326175324)
+    run_saved_seed(326175324)
 
 
 def test_gaps_of_a_compacted_log_are_holes_without_the_file_that_explains_them() -> None:
-    run_seed(326174991)
+    run_saved_seed(326174991)
 
 
 def test_voter_notices_an_older_metadata_log_after_a_power_failure() -> None:
-    run_seed(326174857)
+    run_saved_seed(326174857)
 
 
 def test_marker_of_the_new_leader_reuses_an_offset_whose_loss_no_node_could_notice() -> None:
-    run_seed(698313114)
+    run_saved_seed(698313114)
 
 
 def test_deletion_among_restored_records_ends_the_protection_of_the_others() -> None:
-    run_seed(698313293)
+    run_saved_seed(698313293)
 
 
 @pytest.mark.parametrize("seed", [44, 203, 503])
 def test_eligible_replica_replaces_a_leader_whose_uncommitted_batches_are_corrupt(seed: int) -> None:
-    assert any(isinstance(step, WriteUncommitted) and not step.isolates for step in draw_case(seed).steps)
-    run_seed(seed)
+    assert any(isinstance(step, WriteUncommitted) and not step.isolates for step in draw_with_prompt_reports(seed).steps)
+    run_saved_seed(seed)
 
 
 def test_backup_of_a_running_log_may_lack_the_epoch_of_its_last_batch() -> None:
-    run_seed(159405579)
+    run_saved_seed(159405579)
 
 
 def test_follower_waits_for_consent_if_a_leader_with_removed_files_starts_later() -> None:
-    run_seed(636808816)
+    run_saved_seed(636808816)
 
 
 def test_seed_repeats_its_run() -> None:
     first: list[str] = []
     second: list[str] = []
     for lines in (first, second):
-        run_case(draw_case(7), sink=lines.append)
+        run_case(draw_with_prompt_reports(7), sink=lines.append)
     assert first == second
 
 

@@ -8,6 +8,7 @@ Read in this order:
 - `run.py` goes through the phases of a case. `steps.py` performs the steps, and `checks.py` checks the result.
 - They work on a `Runtime` (`runtime.py`). `simulated.py` is the simulator's runtime.
 - `operations.py` changes the files, and `recovery.py` follows the manual afterwards.
+- `damage_reports.py` makes the simulated brokers report their damage late, and checks which replicas the controller trusts.
 - `ledger.py` decides which records must survive, from what `stored_logs.py` reads on the disks. `replicas.py` has the exceptions.
 - `producers.py`, `consumer.py` and `admin.py` are the clients, which send their requests through `wire.py`.
 """

@@ -274,6 +274,8 @@ class Case:
     checkpoint_interval_ms: int = 60_000
     cleaner_backoff_ms: int | None = None
     """If this is set, the topic is compacted."""
+    report_delay_ms: int = 0
+    """The longest delay of a heartbeat that reports damage or its end. Only the simulator applies it."""
 
     @property
     def node_ids(self) -> tuple[int, ...]:
@@ -325,6 +327,7 @@ class Case:
             f"{_nodes(self.node_ids)}, replicas on {_nodes(self.replicas)}, min.insync.replicas={self.min_isr}, "
             f"transaction protocol versions {' and '.join(map(str, self.transaction_versions))}"
             f"{', a compacted topic' if self.is_compacted else ''}"
+            f"{f', reports of damage up to {self.report_delay_ms} ms late' if self.report_delay_ms else ''}"
         )
 
 

@@ -82,6 +82,8 @@ PLACES_TO_COPY: Mapping[Place, int] = {**_FILES, Place.SEGMENT: 10, Place.PARTIT
 SHUTDOWNS: Mapping[Shutdown, int] = {Shutdown.GRACEFUL: 4, Shutdown.KILL: 4, Shutdown.POWER_FAILURE: 2}
 START_GAPS_MS = (0, 0, 300, 2_000, 6_000)
 """The longest gap exceeds a broker's session, so the controller has to decide without the nodes that start later."""
+MAX_REPORT_DELAY_MS = 400
+"""A follower can join the ISR within this time, and the session of its broker does not expire."""
 CHECKPOINT_WAIT_MS = 5_500
 """A broker has then stored its high watermark. Before that, a kill can destroy the evidence of a commit, and the operator must decide."""
 
@@ -93,6 +95,15 @@ _REMOVALS = (Operation.REMOVE, Operation.MOVE_AWAY, Operation.MOVE_BESIDE, Opera
 
 def draw_case(seed: int) -> Case:
     """Returns the case of a seed."""
+    rng = random.Random(f"{seed}/late-reports")
+    if rng.random() < 0.08:
+        case = attrs.evolve(_with_copied_hole(_layout(seed, rng), rng), later_steps=_later_steps(rng))
+        return attrs.evolve(case, report_delay_ms=MAX_REPORT_DELAY_MS)
+    return attrs.evolve(draw_with_prompt_reports(seed), report_delay_ms=rng.choice((0, 0, MAX_REPORT_DELAY_MS)))
+
+
+def draw_with_prompt_reports(seed: int) -> Case:
+    """Returns the case of a seed, without the choices of `draw_case`."""
     rng = random.Random(f"{seed}/stale-leaders")
     chance = rng.random()
     situations = {0.12: _with_stale_leaders, 0.2: _with_restored_tail, 0.28: _with_former_files, 0.31: _below_min_isr}
@@ -103,7 +114,7 @@ def draw_case(seed: int) -> Case:
 
 
 def draw_with_deletion(seed: int) -> Case:
-    """Returns the case of a seed, without the choices of `draw_case`."""
+    """Returns the case of a seed, without the choices of `draw_with_prompt_reports`."""
     rng = random.Random(f"{seed}/deletion")
     if rng.random() < 0.1:
         return attrs.evolve(_before_replay(_layout(seed, rng), rng), later_steps=_later_steps(rng))
@@ -218,6 +229,25 @@ def _behind_running_leader(layout: Case, rng: random.Random) -> Case:
         return _case(layout, [*steps, flip, Reassign(node_ids=(other,))])
     own = Damage(node_id=other, operation=Operation.FLIP_BIT, place=Place.SEGMENT, which=_which(rng), where=rng.random())
     return _case(layout, [*steps, Stop(node_ids=(other,), shutdown=Shutdown.GRACEFUL), own, flip, Start(node_ids=(other,))])
+
+
+def _with_copied_hole(layout: Case, rng: random.Random) -> Case:
+    """The followers lack the latest records, among which the leader gets a hole. They may have damage of their own to repair first."""
+    leader, *followers = rng.sample(range(1, 6), rng.choice((2, 3)))
+    layout = attrs.evolve(layout, node_count=5, replicas=(leader, *followers), min_isr=1)
+
+    def damage(node_id: int, *operations: Operation, which: float) -> Damage:
+        return Damage(node_id=node_id, operation=rng.choice(operations), place=Place.SEGMENT, which=which, where=rng.random())
+
+    steps = [*_history(layout, rng, ()), MoveLeader(node_id=leader), *_stops(followers, rng), Action.WAIT_UNTIL_HEALTHY]
+    steps += [Write(batch_count=30), *_writes(rng)]
+    if rng.random() < 0.5:
+        steps += [*_stops([leader], rng), damage(leader, Operation.FLIP_BIT, Operation.REMOVE, which=rng.uniform(0.6, 0.9))]
+    else:  # The leader finds its damage only when a follower gets that far, which may be just after that follower's repair.
+        steps += [damage(leader, Operation.FLIP_BIT, which=rng.uniform(0.6, 0.9))]
+    for node_id in rng.sample(followers, rng.randint(len(followers) == 1, len(followers))):
+        steps += [damage(node_id, Operation.FLIP_BIT, Operation.REMOVE, which=rng.uniform(0.2, 0.8))]
+    return _case(layout, _without_power_failures([*steps, Start(node_ids=layout.replicas)]))
 
 
 def _below_min_isr(layout: Case, rng: random.Random) -> Case:

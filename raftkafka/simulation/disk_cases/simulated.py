@@ -10,6 +10,7 @@ from raftkafka.base.rules import BROKEN_RULES_KEY, Rules
 from raftkafka.simulation.clock import EPOCH_MS
 from raftkafka.simulation.cluster import SimCluster
 from raftkafka.simulation.disk_cases.cases import LOG_DIR, SECOND_LOG_DIR, Case, Shutdown
+from raftkafka.simulation.disk_cases.damage_reports import LateReports, TrustChecker
 from raftkafka.simulation.disk_cases.draw import draw_case
 from raftkafka.simulation.disk_cases.run import CaseRun
 from raftkafka.simulation.disk_cases.runtime import META_PROPERTIES, METADATA_LOG, QUORUM_CHECKPOINT
@@ -58,6 +59,8 @@ class SimulatedRuntime:
         cluster = SimCluster(seed=case.seed, node_count=case.node_count, dynamic_quorum=True, overrides=overrides)
         self.world = World(case.seed, make_node=cluster.make_node, settings=WorldSettings(node_count=case.node_count), sink=sink)
         self.world.network.add_machine(CLIENT, self)
+        self.world.checks.append(TrustChecker())
+        self._late_reports = LateReports(self.world, max_delay_ms=case.report_delay_ms) if case.report_delay_ms else None
         self._sides: dict[int, Side] = {}
         self._response: Promise[bytes | None] = Promise()
         self._awaited: Side | None = None
@@ -100,6 +103,8 @@ class SimulatedRuntime:
         for node_id in node_ids:
             self._disconnect(node_id)
         self.world.network.heal_all()
+        if self._late_reports is not None:
+            self._late_reports.hold_next_reports()
 
     def isolate(self, node_id: int) -> None:
         for other in sorted(self.world.machines.keys() - {f"n{node_id}"}):

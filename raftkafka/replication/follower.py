@@ -24,7 +24,7 @@ from raftkafka.base.rules import Rule
 from raftkafka.metadata.damage_marks import Mark
 from raftkafka.protocol.fetch_codec import FetchPartitionResult
 from raftkafka.replication.partition import UNKNOWN_OFFSET, Partition
-from raftkafka.replication.refetch import Refetch, deleted_end_offset_of, has_records, is_compacted, refetch_offset
+from raftkafka.replication.refetch import Refetch, deleted_end_offset_of, has_records, refetch_offset
 from raftkafka.replication.replicas import Replicas
 from raftkafka.storage.damage.lost_end import accept_end
 from raftkafka.storage.record_batch import HEADER_SIZE, batches, read_header
@@ -190,7 +190,7 @@ def _continue_refetch(replicas: Replicas, partition: Partition, refetch: Refetch
         return FetchAction.WAIT_FOR_METADATA
     disposal: Disposal = Reason.DAMAGE
     has_last_copy_of_corrupt_bytes = refetch.leader_lacks_hole and log.damage.may_hide_records
-    if refetch.has_diverged or has_last_copy_of_corrupt_bytes or (has_consent and (refetch.lacked_by_leader or is_compacted(log))):
+    if refetch.has_diverged or has_last_copy_of_corrupt_bytes or (has_consent and (refetch.lacked_by_leader or log.may_be_compacted)):
         disposal = log.new_stray_log("the log is damaged, and may have records that the leader lacks", replicas.outputs.append)
     partition.refetch = None
     _truncate(replicas, partition, refetch_offset(log), reason="damaged", disposal=disposal)

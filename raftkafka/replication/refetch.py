@@ -67,11 +67,11 @@ class Refetch:
             if header.base_offset < log.log_end_offset and not self.last_epoch <= header.partition_leader_epoch <= log.latest_epoch():
                 raise CorruptRecord(f"the batch at offset {header.base_offset} has leader epoch {header.partition_leader_epoch}")
             self.last_epoch = header.partition_leader_epoch
-            self.has_got_placeholder |= shows_hole(header, may_be_compacted=is_compacted(log))
-            self._skip_to(log, header.base_offset, is_expected=is_compacted(log))
+            self.has_got_placeholder |= shows_hole(header, may_be_compacted=log.may_be_compacted)
+            self._skip_to(log, header.base_offset, is_expected=log.may_be_compacted)
             if not has_records(header):
                 covers_hole = header.max_timestamp == NO_TIMESTAMP  # An empty batch of the cleaner keeps its timestamp.
-                self._skip_to(log, header.next_offset, is_expected=is_compacted(log) and not covers_hole, is_marker=header.is_control)
+                self._skip_to(log, header.next_offset, is_expected=log.may_be_compacted and not covers_hole, is_marker=header.is_control)
             elif _has_other_batch(log, header):
                 self.has_diverged = True
             self.next_offset = max(self.next_offset, header.next_offset)
@@ -139,11 +139,6 @@ def refetch_offset(log: PartitionLog) -> int:
 
     A compacted log starts anew. The leader may have removed a tombstone or a marker that the batches before the hole still need.
     """
-    if is_compacted(log):
+    if log.may_be_compacted:
         return log.log_start_offset
     return max(log.damage.unaccepted_holes[0].start_offset, log.log_start_offset)
-
-
-def is_compacted(log: PartitionLog) -> bool:
-    """Returns whether the leader may lack records of this log because of compaction."""
-    return log.config.compact or log.has_gaps

@@ -288,6 +288,11 @@ class PartitionLog:
         with _DamagedOnFailure(self):
             return min(segment.find(self.log_start_offset)[1], self.log_start_offset)
 
+    @property
+    def may_be_compacted(self) -> bool:
+        """Whether compaction may have removed records from this log, or from another replica of its partition."""
+        return self.config.compact or self.has_gaps
+
     def latest_epoch(self) -> int:
         """Returns the last assigned leader epoch, or -1."""
         return self.epochs.latest_epoch
@@ -960,7 +965,7 @@ class PartitionLog:
             if header.producer_id >= 0 and not self._unsafe_skip_producer_state:
                 marker = read_end_transaction_marker(records, position) if header.attributes & CONTROL_FLAG else None
                 self._note_producer(header, header.base_offset, marker)
-            if header.base_sequence == PLACEHOLDER_SEQUENCE and shows_hole(header, may_be_compacted=self.config.compact or self.has_gaps):
+            if header.base_sequence == PLACEHOLDER_SEQUENCE and shows_hole(header, may_be_compacted=self.may_be_compacted):
                 self.found_damage(f"the leader has a hole at offset {header.base_offset}")
 
     def _note_producer(self, header: BatchHeader, base_offset: int, marker: EndTransactionMarker | None) -> None:

@@ -54,10 +54,10 @@ def delete_after(disk: Disk, directory: str, end_offset: int) -> None:
             disk.delete(_path(directory, offset))
 
 
-def delete_stray(disk: Disk, directory: str, segment_offsets: Collection[int]) -> None:
-    """Deletes the snapshots that are neither the newest nor at a segment boundary. Each clean shutdown leaves one at the log end."""
+def delete_stray(disk: Disk, directory: str, kept_offsets: Collection[int]) -> None:
+    """Deletes the snapshots that are neither the newest nor at one of these offsets. Each clean shutdown leaves one at the log end."""
     for offset in _offsets(disk, directory)[:-1]:
-        if offset not in segment_offsets:
+        if offset not in kept_offsets:
             disk.delete(_path(directory, offset))
 
 

@@ -1278,3 +1278,37 @@ def test_examination_ends_although_retention_keeps_deleting_segments() -> None:
             log.advance_log_start(log.segments[1].base_offset)
             assert log.retention(2_000, log.log_end_offset) == 1
     assert log.damage.is_damaged and len(log.segments) > 15
+
+
+def test_follower_gets_the_commit_marker_of_a_hole_after_the_repair_of_a_later_one() -> None:
+    """The marker gets an offset in the latest hole that may have had it."""
+    world = LogWorld(ONE_SEGMENT)
+    marker_offset = write_transaction(world, b"committed", ControlType.COMMIT, sequence=0)
+    offsets = [world.append(b"unrelated").base_offset for _ in range(3)]
+    for offset in (marker_offset, offsets[1]):
+        path, position = place_of(world, offset)
+        stop(world, "stopped")
+        world.disk.overwrite_externally(path, position, bytes(HEADER_SIZE))
+        world.restart()
+        world.log.damage.suspect("a read has found a corrupt batch")
+        run_to_completion(world.manager.examining(world.log))
+        if offset == marker_offset:
+            world.log.damage.accept_loss()
+    world.log.truncate_to(offsets[1], Reason.DAMAGE)
+    assert read_committed(world) == read_committed(copy_of(world)) == [b"committed"]
+
+
+def test_commit_in_a_hole_survives_the_loss_of_the_end_of_the_log() -> None:
+    world = LogWorld(ONE_SEGMENT)
+    path, position = place_of(world, write_transaction(world, b"committed", ControlType.COMMIT, sequence=0))
+    world.append(b"unrelated")
+    _, end_position = place_of(world, world.append(b"unrelated").base_offset)
+    stop(world, "stopped")
+    world.disk.flip_bit(path, position + HEADER_SIZE)
+    world.restart()
+    world.log.damage.suspect("a read has found a corrupt batch")
+    world.give_up_holes()
+    stop(world, "stopped")
+    world.disk.shorten_externally(path, end_position)
+    world.restart()
+    assert read_committed(world) == [b"committed"]

@@ -1,4 +1,4 @@
-"""Random corruption of a log's segments, with deletions and restarts, changes the outcome of no transaction that its other files prove.
+"""Random corruption of a log's segments, with deletions, truncations and restarts, changes no outcome that its other files prove.
 
 The search of disks checks the same on whole clusters. This walk is far faster, so it reaches rare combinations of header fields.
 """
@@ -11,7 +11,9 @@ import attrs
 import pytest
 
 from raftkafka.base.scheduler import run_to_completion
-from raftkafka.storage.record_batch import BatchHeader, ControlType
+from raftkafka.storage.damage.holes import Hole
+from raftkafka.storage.record_batch import HEADER_SIZE, BatchHeader, ControlType
+from raftkafka.storage.removal import Reason
 from tests.storage.log_world import SMALL, LogWorld
 from tests.storage.test_holes import ONE_SEGMENT, STOPS, place_of, stop
 
@@ -26,6 +28,7 @@ LAST_BYTES_OF_FIELDS = (7, 11, 15, 16, 20, 22, 26, 50, 52, 56, 60)
 class Transaction:
     headers: list[BatchHeader] = attrs.Factory(list)
     outcome: ControlType | None = None
+    marker_offset: int | None = None
 
 
 class Walk:
@@ -39,8 +42,9 @@ class Walk:
     def write(self) -> None:
         producer_id = self.rng.choice((*TRANSACTIONAL_IDS, IDEMPOTENT_ID))
         if producer_id in self.open and self.rng.random() < 0.5:
-            outcome = self.open.pop(producer_id).outcome = self.rng.choice((ControlType.COMMIT, ControlType.ABORT))
-            self.world.end_transaction(outcome, producer_id=producer_id)
+            transaction = self.open.pop(producer_id)
+            transaction.outcome = self.rng.choice((ControlType.COMMIT, ControlType.ABORT))
+            transaction.marker_offset = self.world.end_transaction(transaction.outcome, producer_id=producer_id).base_offset
             return
         values = [bytes(self.rng.choice((1, 7, 40)))] * self.rng.choice((1, 1, 4))
         is_transactional = producer_id in TRANSACTIONAL_IDS
@@ -79,6 +83,28 @@ class Walk:
     def delete_records(self) -> None:
         log = self.world.log
         log.advance_log_start(self.rng.randint(log.log_start_offset, log.log_end_offset))
+
+    def truncate_after_holes(self) -> None:
+        """Truncates at a batch after the holes, which may be destroyed first. No transaction that has ended before it may open again."""
+        rng, world = self.rng, self.world
+        start_offset = max([world.log.log_start_offset, *(hole.end_offset for hole in world.log.damage.holes)])
+        batches = [item for segment in world.log.segments for item in segment.walk_with_holes() if not isinstance(item, Hole)]
+        later = [header for _, header in batches if header.base_offset > start_offset]
+        if not later:
+            return
+        offset = rng.choice(later).base_offset
+        open_before = world.log.producers.open_transactions()
+        if rng.random() < 0.5 and offset < later[-1].base_offset:
+            path, position = place_of(world, offset)
+            stop(world, rng.choice(STOPS))
+            world.disk.overwrite_externally(path, position, bytes(HEADER_SIZE))
+            self.restart()
+        world.log.truncate_to(offset, Reason.DAMAGE)
+        if rng.random() < 0.5:
+            self.stop_and_restart()
+        ended = [each for each in self.transactions if each.marker_offset in range(world.log.log_start_offset, offset)]
+        first_batches = {(each.headers[0].producer_id, each.headers[0].base_offset) for each in ended}
+        assert first_batches.intersection(world.log.producers.open_transactions()) <= set(open_before)
 
     def served_header(self, written: BatchHeader) -> BatchHeader | None:
         """Returns the header with which a consumer gets a batch, or None if it does not get that batch."""
@@ -119,6 +145,7 @@ def run_seed(seed: int) -> None:
     for _ in range(3):
         walk.rng.choice((walk.delete_records, walk.stop_and_restart, walk.world.give_up_holes))()
         walk.check()
+    walk.truncate_after_holes()
 
 
 @pytest.mark.slow

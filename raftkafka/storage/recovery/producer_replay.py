@@ -32,13 +32,13 @@ def replaying_producers(
     start_offset: int,
     *,
     end_offset: int | None,
-    rebuild_index_from: int | None,
-    write_snapshot: Callable[[int], None],
+    rebuild_index_from: int | None = None,
+    write_snapshot: Callable[[int], None] = lambda offset: None,
 ) -> Generator[int, None, None]:
     """Replays the log from `start_offset` into `producers`, in steps. `producers` must hold the state at that offset.
 
-    With `rebuild_index_from`, the transaction index (which ends there) is rebuilt from that offset too. Segments from `end_offset` on are
-    skipped, because they are known to have no producer ids.
+    With `rebuild_index_from`, the transaction index (which ends there) is rebuilt from that offset too. The replay ends at `end_offset`
+    if a hole ends there. Otherwise it skips only the segments from that offset on, which must have no producer ids.
 
     A rebuild also calls `write_snapshot` with the base offset of each later segment, as a roll does. The next replay could otherwise start
     before a marker that compaction has removed, and would leave its transaction open. And once retention has deleted the earlier segments,
@@ -62,6 +62,8 @@ def replaying_producers(
             if isinstance(item, Hole):
                 if item.start_offset >= start_offset:
                     replay_hole(producers, item, segment.transaction_index.entries)
+                if item.end_offset == end_offset:
+                    break
                 continue
             position, header = item
             if header.base_offset < next_offset or header.next_offset > segment.next_offset:  # No checksum covers a base offset.

@@ -283,9 +283,13 @@ def _reject(
     result.error_code = int(code)
     result.high_watermark = result.last_stable_offset = result.log_start_offset = -1
     if partition is not None and code is ErrorCode.OFFSET_OUT_OF_RANGE and context.is_follower:
-        # The follower restarts its log at the first offset. The second tells it which of its own records it may delete.
-        result.log_start_offset = partition.log.log_start_offset
-        result.last_stable_offset = partition.log.deleted_end_offset
+        log = partition.log
+        result.last_stable_offset = log.deleted_end_offset  # This tells the follower which of its own records it may delete.
+        if log.log_start_offset > log.deleted_end_offset:
+            # A follower of release 0.6.0 would record this start as a deletion. Without a log start offset, it only retries.
+            result.snapshot_id = (log.log_start_offset, NO_EPOCH)
+        else:
+            result.log_start_offset = log.log_start_offset
     if code in LEADER_HINT_ERRORS:
         topic_id = TopicId(requested.topic_id or NO_TOPIC_ID) if context.uses_topic_ids else replicas.topic_id(requested.topic or "")
         result.current_leader = replicas.leader_hint(PartitionKey(topic_id, requested.partition))

@@ -24,7 +24,7 @@ from raftkafka.base.rules import Rule
 from raftkafka.metadata.damage_marks import Mark
 from raftkafka.protocol.fetch_codec import FetchPartitionResult
 from raftkafka.replication.partition import UNKNOWN_OFFSET, Partition
-from raftkafka.replication.refetch import Refetch, deleted_end_offset_of, has_records, refetch_offset
+from raftkafka.replication.refetch import Refetch, deleted_end_offset_of, has_records, refetch_offset, restart_offset_of
 from raftkafka.replication.replicas import Replicas
 from raftkafka.storage.damage.lost_end import accept_end
 from raftkafka.storage.record_batch import HEADER_SIZE, batches, read_header
@@ -214,7 +214,8 @@ def _restart_log(replicas: Replicas, partition: Partition, result: FetchPartitio
 
     Used when the leader no longer has the next records and no epoch shows where the logs diverge.
     """
-    start_offset, deleted_end_offset = result.log_start_offset, deleted_end_offset_of(result)
+    start_offset = restart_offset_of(result)
+    deleted_end_offset = deleted_end_offset_of(result)
     if start_offset < 0:
         return FetchAction.RETRY
     log = partition.log

@@ -55,7 +55,7 @@ class Refetch:
         if result.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
             self.next_offset = log.log_start_offset  # After the truncation, the log would restart and lose its first records too.
             self._skip_to(log, deleted_end_offset_of(result), is_expected=not log.damage.is_restored)
-            self._skip_to(log, result.log_start_offset, is_expected=False)
+            self._skip_to(log, restart_offset_of(result), is_expected=False)
         for records in result.records:
             self._verify(log, records)
 
@@ -85,6 +85,14 @@ class Refetch:
                 holes = log.damage.holes
                 self.leader_lacks_hole |= any(self.next_offset < hole.end_offset and hole.start_offset < offset for hole in holes)
             self.next_offset = offset
+
+
+def restart_offset_of(result: FetchPartitionResult) -> int:
+    """Returns the offset at which a follower restarts its log, or -1 if the leader has not sent one."""
+    if result.error_code == ErrorCode.OFFSET_OUT_OF_RANGE and result.snapshot_id is not None:
+        start_offset, _ = result.snapshot_id
+        return start_offset
+    return result.log_start_offset
 
 
 def deleted_end_offset_of(result: FetchPartitionResult) -> int:

@@ -239,3 +239,32 @@ def test_segment_that_returns_during_the_upgrade_repairs_all_replicas(cluster: R
 
     damage.wait_for_holes_only_in(cluster, ())
     assert damage.wrong_records_of_any_replica(cluster, readable=committed, committed=committed) == []
+
+
+def test_old_follower_does_not_take_the_later_start_of_a_new_leader_for_a_deletion(cluster: RealCluster, tmp_path: Path) -> None:
+    """As a leader, it would make node 3 delete the only copy of the oldest records."""
+    source = checkout("0.6.0", tmp_path / "old")
+    with running_from(source, cluster):
+        cluster.up()
+        committed = damage.fill(cluster, {"events": (1, 2, 3)})
+    cluster.stop(1)
+    damage.remove_segments(damage.directory_of(cluster, 1, "events"), 0, 1, 2)
+    cluster.start(1)
+    cluster.wait_healed()
+    damage.make_leader(cluster, 1, ["events"])
+    cluster.stop(2)
+    damage.remove_replica(damage.directory_of(cluster, 2, "events"))
+    with running_from(source, cluster):
+        cluster.start(2)
+    poll_until(lambda: 2 in cluster.partition_view("events").isr, timeout_s=CATCH_UP_S)
+
+    for node_id in (2, 3):
+        cluster.stop(node_id)
+        cluster.start(node_id)
+        cluster.wait_healed()
+    damage.make_leader(cluster, 2, ["events"])
+    cluster.stop(3)
+    cluster.start(3)
+    cluster.wait_healed()
+    damage.make_leader(cluster, 3, ["events"])
+    assert damage.read(cluster, committed) == committed

@@ -102,7 +102,7 @@ class Walk:
         world.log.truncate_to(offset, Reason.DAMAGE)
         if rng.random() < 0.5:
             self.stop_and_restart()
-        ended = [each for each in self.transactions if each.marker_offset in range(world.log.log_start_offset, offset)]
+        ended = [each for each in self.transactions if each.marker_offset in range(world.log.log_start_offset, world.log.log_end_offset)]
         first_batches = {(each.headers[0].producer_id, each.headers[0].base_offset) for each in ended}
         assert first_batches.intersection(world.log.producers.open_transactions()) <= set(open_before)
 

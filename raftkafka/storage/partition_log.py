@@ -413,8 +413,7 @@ class PartitionLog:
             hole = Hole(start_offset=self.log_end_offset, end_offset=end_offset)
             missing.reindex([], [hole], end_offset=end_offset)
             self.log_end_offset = end_offset
-            self._roll_at(end_offset)
-            self._segments.active.create_file()
+        self._roll_after_hole()
         still_open = set(self.producers.open_transactions())
         ended = [LostCommit(producer_id, [hole]) for producer_id, offset in open_before if (producer_id, offset) not in still_open]
         earlier = {offset: producer_id for offset, producer_id in self.damage.lost_commits.items() if offset < hole.start_offset}
@@ -435,6 +434,12 @@ class PartitionLog:
         """Starts a new segment, unless the active segment is empty."""
         if self._segments.active.size_bytes:
             self._roll_at(self.log_end_offset)
+
+    def _roll_after_hole(self) -> None:
+        """Starts a new segment at the end of a hole. The name of its file tells the next startup where that hole ends."""
+        self._roll_at(self.log_end_offset)
+        with _OfflineOnFailure(self):
+            self._segments.active.create_file()
 
     def _roll_at(self, base_offset: int) -> None:
         sealed = self._segments.active
@@ -581,6 +586,8 @@ class PartitionLog:
                 self.damage.lost_commits = run_to_completion(finding_lost_commits(self._segments, self.producers))
         self._update_holes()
         self._flush.truncated(self._segments.active.base_offset)
+        if any(hole.end_offset == end_offset for hole in self._segments.active.holes):
+            self._roll_after_hole()
         self._want_flush()
         return True
 

@@ -18,6 +18,8 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import NamedTuple
 
+import attrs
+
 from raftkafka.base.disk import Buffer, Disk, DiskFile
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.storage.batches.times import TimedRecord, latest_record, timed_records, with_max_timestamp
@@ -384,16 +386,33 @@ class LogSegment:
 
     def truncation_point(self, offset: int) -> tuple[int, int]:
         """Returns the position and the offset of the first batch or hole that a truncation to `offset` removes."""
+        if (kept := self._last_hole_after_truncation(offset)) is not None:
+            return kept.end_position, kept.end_offset
         position, base_offset = self.find(offset)
-        for hole in reversed(self.holes):  # A segment that is appended to ends with a batch.
+        for hole in reversed(self.holes):
             if hole.position <= position <= hole.end_position:
                 position, base_offset = hole.position, hole.start_offset
         return position, base_offset
 
+    def _last_hole_after_truncation(self, offset: int) -> Hole | None:
+        """Returns the hole with which a truncation to `offset` leaves the segment, if there is one. That hole keeps all its bytes."""
+        end_offset = min(offset, self.find(offset)[1])
+        hole = next((hole for hole in self.holes if hole.start_offset < end_offset <= hole.end_offset), None)
+        if hole is None or hole.end_offset == end_offset:
+            return hole
+        return attrs.evolve(hole, end_offset=end_offset, batches=())
+
     def truncate_to(self, offset: int) -> None:
-        """Removes the batch that contains `offset` and all later batches. Only `removal.py` calls this."""
+        """Removes the batch that contains `offset` and all later batches. Only `removal.py` calls this.
+
+        A hole before `offset` stays. Otherwise the log would seem intact, although it ends before offsets that may be committed.
+        """
         position, base_offset = self.truncation_point(offset)
-        if position < self.size_bytes or self.next_offset > offset or self.holes:
+        if (kept := self._last_hole_after_truncation(offset)) is not None:
+            earlier_holes = [hole for hole in self.holes if hole.start_offset < kept.start_offset]
+            self.truncate_at_position(position, end_offset=base_offset)
+            self.holes = [*earlier_holes, kept]
+        elif position < self.size_bytes or self.next_offset > offset or self.holes:
             if position < self.size_bytes or self.holes:
                 self.truncate_at_position(position, end_offset=min(offset, base_offset))
             self.next_offset = self._last_batch_end()  # Compaction may have left a gap before the truncation point.

@@ -695,10 +695,10 @@ def test_truncation_at_a_hole_leaves_a_log_that_continues(offset: int) -> None:
     world.restart()
     world.log.truncate_to(offset, Reason.DIVERGENCE)
     end_offset = world.log.log_end_offset
-    assert end_offset == (5 if offset == 6 else offset)
+    assert end_offset == offset
     world.append(b"next", epoch=3)
     world.restart()
-    assert world.give_up_holes() == ([(5, 6)] if offset == 9 else [])
+    assert world.give_up_holes() == ([(5, 6)] if offset > 5 else [])
     assert world.values() == [*(value for value in VALUES[:end_offset] if value != VALUES[5]), b"next"]
 
 

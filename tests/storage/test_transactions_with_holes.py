@@ -12,6 +12,7 @@ import pytest
 
 from raftkafka.base.scheduler import run_to_completion
 from raftkafka.storage.damage.holes import Hole
+from raftkafka.storage.damage.lost_end import accept_end
 from raftkafka.storage.record_batch import HEADER_SIZE, BatchHeader, ControlType
 from raftkafka.storage.removal import Reason
 from tests.storage.log_world import SMALL, LogWorld
@@ -106,6 +107,27 @@ class Walk:
         first_batches = {(each.headers[0].producer_id, each.headers[0].base_offset) for each in ended}
         assert first_batches.intersection(world.log.producers.open_transactions()) <= set(open_before)
 
+    def truncate_anywhere(self) -> None:
+        """Truncates at a batch that may be in a hole or follow one. A member of the ISR must keep every offset before it."""
+        log = self.world.log
+        written = [header.base_offset for each in self.transactions for header in each.headers]
+        written += [each.marker_offset for each in self.transactions if each.marker_offset is not None]
+        offsets = [offset for offset in written if log.log_start_offset < offset < log.log_end_offset]
+        if not offsets:
+            return
+        offset = self.rng.choice(offsets)
+        is_damaged = any(hole.start_offset < offset for hole in log.damage.unaccepted_holes)
+        accept_end(log, leader_epoch=None)
+        log.truncate_to(offset, Reason.DIVERGENCE)
+        assert (log.log_end_offset, log.damage.is_damaged) == (offset, is_damaged)
+        if self.rng.random() < 0.5:
+            self.world.append(b"next")
+            offset += 1
+        self.stop_and_restart()
+        log = self.world.log
+        assert log.bounds.end_offset == offset
+        assert log.damage.is_in_doubt or not is_damaged
+
     def served_header(self, written: BatchHeader) -> BatchHeader | None:
         """Returns the header with which a consumer gets a batch, or None if it does not get that batch."""
         log = self.world.log
@@ -145,7 +167,7 @@ def run_seed(seed: int) -> None:
     for _ in range(3):
         walk.rng.choice((walk.delete_records, walk.stop_and_restart, walk.world.give_up_holes))()
         walk.check()
-    walk.truncate_after_holes()
+    walk.rng.choice((walk.truncate_after_holes, walk.truncate_anywhere))()
 
 
 @pytest.mark.slow

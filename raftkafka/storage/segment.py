@@ -664,7 +664,11 @@ class LogSegment:
     def _build_time_index(self) -> None:
         """Rebuilds the time index of a segment whose headers lack timestamps, for lookups and for the next startup."""
         next_entry = 0
+        end_offset = self.base_offset
         for position, header in self.walk():
+            if header.base_offset < end_offset:  # No checksum covers a base offset.
+                raise CorruptRecord(f"{self.log_path} at position {position}: offset {header.base_offset} is out of order")
+            end_offset = header.next_offset
             if header.max_timestamp > self.max_timestamp:
                 self.max_timestamp, self.max_timestamp_offset = header.max_timestamp, header.last_offset
             if position >= next_entry:

@@ -186,3 +186,23 @@ def test_damaged_log_that_ends_in_an_older_epoch_than_it_did_is_incomplete() -> 
     world.disk.remove_externally(world.log.segments[1].log_path)
     world.restart()
     assert world.log.damage.is_damaged and world.log.damage.expected_last_epoch == 3
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("how", ["stopped", "killed"])
+@pytest.mark.parametrize("offset", range(len(VALUES) - 1))
+def test_log_without_indexes_opens_with_any_wrong_base_offset(offset: int, how: str) -> None:
+    """A stray log has no offset index and no time index for the part of a segment that the broker has copied."""
+    for base_offset in {0, max(offset - 1, 0), offset + 2, 1 << 40} - {offset}:
+        world = LogWorld(SMALL)
+        for number, value in enumerate(VALUES):
+            world.append(value, timestamp=1_000 + number)
+        path, position = place_of(world, offset)
+        stop(world, how)
+        world.disk.overwrite_externally(path, position, base_offset.to_bytes(8, "big"))
+        for suffix in (".index", ".timeindex"):
+            world.disk.delete(path.removesuffix(".log") + suffix)
+        world.restart()
+        assert world.log.offline_reason is None, base_offset
+        world.log.damage.suspect("a read has found a corrupt batch")
+        assert world.give_up_holes() == [(offset, offset + 1)], base_offset

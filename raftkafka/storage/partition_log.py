@@ -38,6 +38,7 @@ from raftkafka.storage.cleaner import swap as cleaner_swap
 from raftkafka.storage.damage.holes import PLACEHOLDER_SEQUENCE, Hole, shows_hole
 from raftkafka.storage.damage.lost_commits import LostCommit, finding_lost_commits, placed_commits
 from raftkafka.storage.damage.markers import covering_batches, known_markers, marker_of, pass_deleted_holes
+from raftkafka.storage.damage.snapshots import HoleSnapshots
 from raftkafka.storage.damage.state import LogDamage
 from raftkafka.storage.flushing import FlushPlan, FlushState
 from raftkafka.storage.index import MAX_RELATIVE_OFFSET, OFFSET_ENTRY_BYTES, AbortedTransaction
@@ -572,6 +573,7 @@ class PartitionLog:
         self._lower_recovery_point(max(segment.base_offset for segment in self._segments if segment.base_offset <= offset))
         self.bounds_row.write(LogBounds(min_start_offset=self.log_start_offset))
         with _OfflineOnFailure(self):
+            run_to_completion(self.hole_snapshots().writing_before_truncation(offset))
             end_offset = self._segments.truncate_to(self._disk, offset, disposal)
             if end_offset < lowest_end_offset:  # The removed batch contained the log start offset.
                 self.truncate_fully_and_start_at(self.log_start_offset, disposal)
@@ -851,6 +853,12 @@ class PartitionLog:
         pass_deleted_holes(self._segments, self.producers, self.log_start_offset)
         if self.has_gaps:
             end_compacted_transactions(self._segments, self.producers)
+
+    def hole_snapshots(self) -> HoleSnapshots:
+        """Returns the writer of the producer snapshots for the present holes."""
+        return HoleSnapshots(
+            disk=self._disk, directory=self.directory, segments=self._segments, producers=self.producers, holes=self.damage.holes
+        )
 
     def _write_snapshot(self, end_offset: int) -> None:
         producer_snapshots.write(self._disk, self.directory, self.producers, end_offset)

@@ -1312,3 +1312,40 @@ def test_commit_in_a_hole_survives_the_loss_of_the_end_of_the_log() -> None:
     world.disk.shorten_externally(path, end_position)
     world.restart()
     assert read_committed(world) == [b"committed"]
+
+
+def test_transaction_across_a_hole_is_aborted_when_a_repair_fetches_its_marker_again() -> None:
+    """While the segment of that marker is missing, the log takes the transaction for committed."""
+    world = LogWorld(ONE_SEGMENT)
+    write_transaction(world, b"aborted", None, sequence=0)
+    path, position = place_of(world, 1)
+    world.append(b"unrelated")
+    world.log.roll()
+    marker_offset = world.end_transaction(ControlType.ABORT, producer_id=7).base_offset
+    marker = bytes(world.log.read(marker_offset, max_bytes=1).records[0])
+    world.log.roll()
+    world.append(b"unrelated")
+    stop(world, "stopped")
+    world.disk.overwrite_externally(path, position, bytes(HEADER_SIZE))
+    for each in world.disk.files_in(DIRECTORY):
+        if f"{marker_offset:020}" in each:
+            world.disk.remove_externally(each)
+    world.restart()
+    world.log.truncate_to(marker_offset, Reason.DAMAGE)
+    world.log.append_as_follower(marker)
+    assert [entry.first_offset for entry in world.log.aborted_transactions(0, 1)] == [0]
+
+
+def test_commit_in_a_hole_survives_a_truncation_inside_that_hole() -> None:
+    world = LogWorld(ONE_SEGMENT)
+    marker_offset = write_transaction(world, b"committed", ControlType.COMMIT, sequence=0)
+    places = [place_of(world, marker_offset), place_of(world, world.append(b"uncommitted").base_offset)]
+    world.append(b"uncommitted")
+    stop(world, "stopped")
+    for path, position in places:
+        world.disk.overwrite_externally(path, position, bytes(HEADER_SIZE))
+    world.restart()
+    world.log.damage.suspect("a read has found a corrupt batch")
+    run_to_completion(world.manager.examining(world.log))
+    world.log.truncate_to(marker_offset + 1, Reason.DIVERGENCE)
+    assert (world.log.log_end_offset, world.log.producers.open_transactions()) == (marker_offset + 1, [])

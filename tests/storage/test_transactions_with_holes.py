@@ -6,16 +6,16 @@ The search of disks checks the same on whole clusters. This walk is far faster, 
 from __future__ import annotations
 
 import random
+from collections.abc import Callable
 
 import attrs
 import pytest
 
 from raftkafka.base.scheduler import run_to_completion
-from raftkafka.storage.damage.holes import Hole
 from raftkafka.storage.damage.lost_end import accept_end
 from raftkafka.storage.record_batch import HEADER_SIZE, BatchHeader, ControlType
 from raftkafka.storage.removal import Reason
-from tests.storage.log_world import SMALL, LogWorld
+from tests.storage.log_world import DIRECTORY, SMALL, LogWorld
 from tests.storage.test_holes import ONE_SEGMENT, STOPS, place_of, stop
 
 TRANSACTIONAL_IDS = (7, 8)
@@ -29,7 +29,6 @@ LAST_BYTES_OF_FIELDS = (7, 11, 15, 16, 20, 22, 26, 50, 52, 56, 60)
 class Transaction:
     headers: list[BatchHeader] = attrs.Factory(list)
     outcome: ControlType | None = None
-    marker_offset: int | None = None
 
 
 class Walk:
@@ -39,13 +38,14 @@ class Walk:
         self.transactions: list[Transaction] = []
         self.open: dict[int, Transaction] = {}
         self.sequences = dict.fromkeys((*TRANSACTIONAL_IDS, IDEMPOTENT_ID), 0)
+        self.batches: dict[int, bytes] = {}
+        """The batches before the damage, by their base offsets."""
 
     def write(self) -> None:
         producer_id = self.rng.choice((*TRANSACTIONAL_IDS, IDEMPOTENT_ID))
         if producer_id in self.open and self.rng.random() < 0.5:
-            transaction = self.open.pop(producer_id)
-            transaction.outcome = self.rng.choice((ControlType.COMMIT, ControlType.ABORT))
-            transaction.marker_offset = self.world.end_transaction(transaction.outcome, producer_id=producer_id).base_offset
+            outcome = self.open.pop(producer_id).outcome = self.rng.choice((ControlType.COMMIT, ControlType.ABORT))
+            self.world.end_transaction(outcome, producer_id=producer_id)
             return
         values = [bytes(self.rng.choice((1, 7, 40)))] * self.rng.choice((1, 1, 4))
         is_transactional = producer_id in TRANSACTIONAL_IDS
@@ -72,6 +72,18 @@ class Walk:
             world.disk.overwrite_externally(path, position + byte, rng.choice((flipped, flipped, zeros)))
         self.restart()
 
+    def destroy_adjacent_batches(self) -> None:
+        """Stops the broker, zeroes the headers of one or two runs of batches, and starts it."""
+        rng, world = self.rng, self.world
+        offsets = [header.base_offset for header in world.headers()]
+        self.batches = {offset: bytes(world.log.read(offset, max_bytes=1).records[0]) for offset in offsets}
+        runs = [offsets[first : first + rng.randint(1, 3)] for first in rng.sample(range(len(offsets)), rng.choice((1, 1, 2)))]
+        places = [place_of(world, offset) for run in runs for offset in run]
+        stop(world, rng.choice(STOPS))
+        for path, position in places:
+            world.disk.overwrite_externally(path, position, bytes(HEADER_SIZE))
+        self.restart()
+
     def restart(self) -> None:
         self.world.restart()
         self.world.log.damage.suspect("a read has found a corrupt batch")
@@ -85,48 +97,76 @@ class Walk:
         log = self.world.log
         log.advance_log_start(self.rng.randint(log.log_start_offset, log.log_end_offset))
 
-    def truncate_after_holes(self) -> None:
-        """Truncates at a batch after the holes, which may be destroyed first. No transaction that has ended before it may open again."""
+    def repair_new_damage(self) -> None:
+        """Destroys a batch or a segment after the holes, truncates the log there, and fetches the rest again."""
         rng, world = self.rng, self.world
         start_offset = max([world.log.log_start_offset, *(hole.end_offset for hole in world.log.damage.holes)])
-        batches = [item for segment in world.log.segments for item in segment.walk_with_holes() if not isinstance(item, Hole)]
-        later = [header for _, header in batches if header.base_offset > start_offset]
-        if not later:
+        offsets = [offset for offset in self.batches if start_offset < offset < world.log.log_end_offset]
+        if not offsets:
             return
-        offset = rng.choice(later).base_offset
-        open_before = world.log.producers.open_transactions()
-        if rng.random() < 0.5 and offset < later[-1].base_offset:
-            path, position = place_of(world, offset)
-            stop(world, rng.choice(STOPS))
+        offset = rng.choice(offsets)
+        segment = world.log.segments.at(offset)
+        path, position = place_of(world, offset)
+        right_before = self.right_outcomes()
+        stop(world, rng.choice(STOPS))
+        if segment.base_offset > start_offset and rng.random() < 0.7:
+            offset = segment.base_offset
+            for each in world.disk.files_in(DIRECTORY):
+                if each.startswith(path.removesuffix("log")):
+                    world.disk.remove_externally(each)
+        else:
             world.disk.overwrite_externally(path, position, bytes(HEADER_SIZE))
-            self.restart()
+        self.restart()
         world.log.truncate_to(offset, Reason.DAMAGE)
-        if rng.random() < 0.5:
-            self.stop_and_restart()
-        ended = [each for each in self.transactions if each.marker_offset in range(world.log.log_start_offset, world.log.log_end_offset)]
-        first_batches = {(each.headers[0].producer_id, each.headers[0].base_offset) for each in ended}
-        assert first_batches.intersection(world.log.producers.open_transactions()) <= set(open_before)
+        self.fetch_rest()
+        assert self.right_outcomes() >= right_before
 
-    def truncate_anywhere(self) -> None:
+    def diverge(self) -> None:
         """Truncates at a batch that may be in a hole or follow one. A member of the ISR must keep every offset before it."""
         log = self.world.log
-        written = [header.base_offset for each in self.transactions for header in each.headers]
-        written += [each.marker_offset for each in self.transactions if each.marker_offset is not None]
-        offsets = [offset for offset in written if log.log_start_offset < offset < log.log_end_offset]
+        offsets = [offset for offset in self.batches if log.log_start_offset < offset < log.log_end_offset]
         if not offsets:
             return
         offset = self.rng.choice(offsets)
         is_damaged = any(hole.start_offset < offset for hole in log.damage.unaccepted_holes)
+        # A commit marker may have been in either of two holes, and the truncation may remove the later one.
+        removes_hole = any(offset <= hole.start_offset for hole in log.damage.holes)
+        right_before = set() if removes_hole else self.right_outcomes()
         accept_end(log, leader_epoch=None)
         log.truncate_to(offset, Reason.DIVERGENCE)
         assert (log.log_end_offset, log.damage.is_damaged) == (offset, is_damaged)
+        self.fetch_rest()
+        assert self.world.log.damage.is_in_doubt or not is_damaged
+        assert self.right_outcomes() >= right_before
+
+    def fetch_rest(self) -> None:
+        """Appends the original batches after the end of the log, perhaps after a restart."""
         if self.rng.random() < 0.5:
-            self.world.append(b"next")
-            offset += 1
-        self.stop_and_restart()
+            self.stop_and_restart()
         log = self.world.log
-        assert log.bounds.end_offset == offset
-        assert log.damage.is_in_doubt or not is_damaged
+        accept_end(log, leader_epoch=None)
+        for offset, batch in self.batches.items():
+            if offset >= log.log_end_offset:
+                log.append_as_follower(batch)
+
+    def right_outcomes(self) -> set[int]:
+        """Returns the offsets of the intact batches that the log counts as committed, aborted or open, as their transactions are."""
+        log = self.world.log
+        open_from = dict(log.producers.open_transactions())
+        right = set()
+        for transaction in self.transactions:
+            for header in transaction.headers:
+                offset = header.base_offset
+                if not log.log_start_offset <= offset < log.log_end_offset or log.damage.hole_at(offset) is not None:
+                    continue
+                outcome: ControlType | None = ControlType.COMMIT
+                if any(each.producer_id == header.producer_id for each in log.aborted_transactions(offset, offset + 1)):
+                    outcome = ControlType.ABORT
+                elif open_from.get(header.producer_id, offset + 1) <= offset:
+                    outcome = None
+                if outcome is transaction.outcome:
+                    right.add(offset)
+        return right
 
     def served_header(self, written: BatchHeader) -> BatchHeader | None:
         """Returns the header with which a consumer gets a batch, or None if it does not get that batch."""
@@ -167,15 +207,24 @@ def run_seed(seed: int) -> None:
     for _ in range(3):
         walk.rng.choice((walk.delete_records, walk.stop_and_restart, walk.world.give_up_holes))()
         walk.check()
-    walk.rng.choice((walk.truncate_after_holes, walk.truncate_anywhere))()
+
+
+def run_seed_with_truncation(seed: int) -> None:
+    walk = Walk(seed)
+    for _ in range(walk.rng.randint(10, 30)):
+        walk.write()
+    walk.destroy_adjacent_batches()
+    walk.rng.choice((walk.stop_and_restart, walk.world.give_up_holes))()
+    walk.rng.choice((walk.repair_new_damage, walk.diverge))()
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("run", [run_seed, run_seed_with_truncation])
 @pytest.mark.parametrize("part", range(4))
-def test_corruption_changes_no_outcome(part: int) -> None:
+def test_corruption_changes_no_outcome(part: int, run: Callable[[int], None]) -> None:
     for seed in range(part * 500, part * 500 + 500):
         try:
-            run_seed(seed)
+            run(seed)
         except Exception as error:
             error.add_note(f"The seed is {seed}.")
             raise

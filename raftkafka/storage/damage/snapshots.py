@@ -2,48 +2,76 @@
 
 Only a later snapshot shows that a transaction has ended in a hole. A truncation or a lost end of the log can delete that snapshot. The
 transaction would then be open again, and the producer's next marker would decide it a second time.
+
+Invariant: such a snapshot depends on nothing after the next hole that may have a marker. A transaction may have been aborted in that hole,
+and it must still be open when a repair fetches its marker again.
 """
 
 from __future__ import annotations
 
-from collections.abc import Generator
+from collections.abc import Generator, Sequence
+from itertools import zip_longest
+
+import attrs
 
 from raftkafka.base.disk import Disk
 from raftkafka.storage import producer_snapshots
+from raftkafka.storage.damage.holes import Hole
 from raftkafka.storage.damage.markers import uncommitted_transactions
-from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.producers import ProducerStates
 from raftkafka.storage.recovery.producer_replay import replaying_producers
+from raftkafka.storage.segments import SegmentList
 
 
-def writing_hole_snapshots(disk: Disk, log: PartitionLog) -> Generator[int, None, None]:
-    """Writes the snapshots in steps, from the log's present state. Raises `CorruptRecord` or `DiskError`."""
-    replayed = ProducerStates()
-    replayed_offset = -1
-    for hole in log.damage.holes:
+@attrs.frozen(kw_only=True)
+class HoleSnapshots:
+    """Writes the snapshots of one log from its present state. Its methods raise `CorruptRecord` or `DiskError`."""
+
+    _disk: Disk
+    _directory: str
+    _segments: SegmentList
+    _producers: ProducerStates
+    _holes: Sequence[Hole]
+
+    def writing_at_hole_ends(self) -> Generator[int, None, None]:
+        """Writes the snapshots in steps. It leaves the start of a segment alone, where a roll has written one."""
+        for hole, following in self._holes_with_markers():
+            if self._segments.at(hole.end_offset).base_offset != hole.end_offset:
+                yield from self._writing(hole.end_offset, hole, following)
+
+    def writing_before_truncation(self, offset: int) -> Generator[int, None, None]:
+        """Writes a snapshot at `offset` if it is inside a hole, because a truncation to there deletes the one at that hole's end."""
+        for hole, following in self._holes_with_markers():
+            if hole.start_offset < offset < hole.end_offset:
+                yield from self._writing(offset, hole, following)
+
+    def _holes_with_markers(self) -> list[tuple[Hole, Hole | None]]:
+        """Returns each hole that may have had a transaction marker, together with the next such hole."""
+        holes = [hole for hole in self._holes if hole.may_have_markers]
+        return list(zip_longest(holes, holes[1:]))
+
+    def _writing(self, offset: int, hole: Hole, following: Hole | None) -> Generator[int, None, None]:
+        """Writes a snapshot in which only the transactions are open that the log has not committed.
+
+        A transaction with a later commit marker ends too, because its first batches may belong to one that was committed in the hole.
+        """
+        later = self._producers if following is None else self._stored_between(hole, following)
+        if later is None:
+            return
+        replayed = ProducerStates()
+        start_offset = producer_snapshots.load_newest(self._disk, self._directory, replayed, self._segments[0].base_offset, offset)
+        yield from replaying_producers(self._segments, replayed, start_offset, end_offset=hole.end_offset)
+        aborts = [entry for segment in self._segments for entry in segment.transaction_index.overlapping(offset, offset)]
+        still_open = {each for each in uncommitted_transactions(aborts, later) if each[1] < offset}
+        if offset == hole.end_offset and still_open == set(replayed.open_transactions()):
+            return
+        replayed.forget_open_transactions()
+        for producer_id, first_offset in sorted(still_open, key=lambda each: each[1]):
+            replayed.begin_transaction(producer_id, first_offset)
+        producer_snapshots.write(self._disk, self._directory, replayed, offset)
+
+    def _stored_between(self, hole: Hole, following: Hole) -> ProducerStates | None:
+        """Returns the state of the newest snapshot between two holes, or None if no snapshot there has a producer."""
         stored = ProducerStates()
-        first_offset = log.segments[0].base_offset
-        stored_offset = producer_snapshots.load_newest(disk, log.directory, stored, first_offset, hole.end_offset)
-        if stored_offset > replayed_offset:
-            replayed, replayed_offset = stored, stored_offset
-        if replayed_offset == hole.end_offset:
-            continue
-        yield from replaying_producers(log.segments, replayed, replayed_offset, end_offset=hole.end_offset)
-        replayed_offset = hole.end_offset
-        if _correct_open_transactions(replayed, log, hole.end_offset):
-            producer_snapshots.write(disk, log.directory, replayed, hole.end_offset)
-
-
-def _correct_open_transactions(replayed: ProducerStates, log: PartitionLog, offset: int) -> bool:
-    """Leaves only the transactions open at an offset that the log has not committed. Returns whether that has changed anything.
-
-    A transaction with a later commit marker ends too, because its first batches may belong to one that was committed in the hole.
-    """
-    uncommitted = uncommitted_transactions(log.aborted_transactions(offset, offset), log.producers)
-    still_open = {first_offset: producer_id for producer_id, first_offset in uncommitted if first_offset < offset}
-    if still_open == {first_offset: producer_id for producer_id, first_offset in replayed.open_transactions()}:
-        return False
-    replayed.forget_open_transactions()
-    for first_offset, producer_id in sorted(still_open.items()):
-        replayed.begin_transaction(producer_id, first_offset)
-    return True
+        producer_snapshots.load_newest(self._disk, self._directory, stored, hole.end_offset, following.start_offset)
+        return stored if len(stored) else None

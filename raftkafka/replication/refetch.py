@@ -70,8 +70,9 @@ class Refetch:
             self.has_got_placeholder |= shows_hole(header, may_be_compacted=log.may_be_compacted)
             self._skip_to(log, header.base_offset, is_expected=log.may_be_compacted)
             if not has_records(header):
-                covers_hole = header.max_timestamp == NO_TIMESTAMP  # An empty batch of the cleaner keeps its timestamp.
-                self._skip_to(log, header.next_offset, is_expected=log.may_be_compacted and not covers_hole, is_marker=header.is_control)
+                # The cleaner keeps the timestamp of a batch that it empties, and never turns a record into a marker.
+                may_be_cleaned = log.may_be_compacted and header.max_timestamp != NO_TIMESTAMP and not header.is_control
+                self._skip_to(log, header.next_offset, is_expected=may_be_cleaned, is_marker=header.is_control)
             elif _has_other_batch(log, header):
                 self.has_diverged = True
             self.next_offset = max(self.next_offset, header.next_offset)

@@ -568,12 +568,13 @@ class PartitionLog:
         if offset < lowest_end_offset:
             self.truncate_fully_and_start_at(offset, disposal)
             return True
+        with _OfflineOnFailure(self):
+            run_to_completion(self.hole_snapshots().writing_before_truncation(offset))
         if offset < self._checkpoint_offset:
             self._remove_checkpoint()
         self._lower_recovery_point(max(segment.base_offset for segment in self._segments if segment.base_offset <= offset))
         self.bounds_row.write(LogBounds(min_start_offset=self.log_start_offset))
         with _OfflineOnFailure(self):
-            run_to_completion(self.hole_snapshots().writing_before_truncation(offset))
             end_offset = self._segments.truncate_to(self._disk, offset, disposal)
             if end_offset < lowest_end_offset:  # The removed batch contained the log start offset.
                 self.truncate_fully_and_start_at(self.log_start_offset, disposal)

@@ -1349,3 +1349,21 @@ def test_commit_in_a_hole_survives_a_truncation_inside_that_hole() -> None:
     run_to_completion(world.manager.examining(world.log))
     world.log.truncate_to(marker_offset + 1, Reason.DIVERGENCE)
     assert (world.log.log_end_offset, world.log.producers.open_transactions()) == (marker_offset + 1, [])
+
+
+def test_truncation_that_finds_a_corrupt_commit_marker_keeps_the_snapshot_that_proves_the_commit() -> None:
+    world = LogWorld(ONE_SEGMENT)
+    path, position = place_of(world, write_transaction(world, b"committed", ControlType.COMMIT, sequence=0))
+    for _ in range(5):
+        world.append(b"unrelated")
+    offset = world.append(b"unrelated", producer_id=9, producer_epoch=0, base_sequence=0).base_offset
+    stop(world, "stopped")
+    world.disk.flip_bit(path, position + HEADER_SIZE)
+    world.restart()
+    assert not world.log.damage.holes
+    with pytest.raises(ApiError):
+        world.log.truncate_to(offset, Reason.DIVERGENCE)
+    world.restart()
+    world.log.truncate_to(offset, Reason.DIVERGENCE)
+    world.give_up_holes()
+    assert read_committed(world) == [b"committed"]

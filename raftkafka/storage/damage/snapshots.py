@@ -40,7 +40,14 @@ class HoleSnapshots:
                 yield from self._writing(hole.end_offset, hole, following)
 
     def writing_before_truncation(self, offset: int) -> Generator[int, None, None]:
-        """Writes a snapshot at `offset` if it is inside a hole, because a truncation to there deletes the one at that hole's end."""
+        """Saves what the snapshots after `offset` prove, before a truncation deletes them.
+
+        It first replays the log up to there, because a marker may be corrupt although no read has found that hole yet.
+        """
+        needs_replay = self._producers.last_change_offset >= offset
+        if needs_replay and producer_snapshots.paths_after(self._disk, self._directory, offset):
+            yield from self._replaying_until(offset)
+        yield from self.writing_at_hole_ends()  # An examination may not have got that far.
         for hole, following in self._holes_with_markers():
             if hole.start_offset < offset < hole.end_offset:
                 yield from self._writing(offset, hole, following)
@@ -58,9 +65,7 @@ class HoleSnapshots:
         later = self._producers if following is None else self._stored_between(hole, following)
         if later is None:
             return
-        replayed = ProducerStates()
-        start_offset = producer_snapshots.load_newest(self._disk, self._directory, replayed, self._segments[0].base_offset, offset)
-        yield from replaying_producers(self._segments, replayed, start_offset, end_offset=hole.end_offset)
+        replayed = yield from self._replaying_until(offset)
         aborts = [entry for segment in self._segments for entry in segment.transaction_index.overlapping(offset, offset)]
         still_open = {each for each in uncommitted_transactions(aborts, later) if each[1] < offset}
         if offset == hole.end_offset and still_open == set(replayed.open_transactions()):
@@ -69,6 +74,13 @@ class HoleSnapshots:
         for producer_id, first_offset in sorted(still_open, key=lambda each: each[1]):
             replayed.begin_transaction(producer_id, first_offset)
         producer_snapshots.write(self._disk, self._directory, replayed, offset)
+
+    def _replaying_until(self, offset: int) -> Generator[int, None, ProducerStates]:
+        """Returns the producer state that the log would have after a truncation to this offset."""
+        replayed = ProducerStates()
+        start_offset = producer_snapshots.load_newest(self._disk, self._directory, replayed, self._segments[0].base_offset, offset)
+        yield from replaying_producers(self._segments, replayed, start_offset, end_offset=offset)
+        return replayed
 
     def _stored_between(self, hole: Hole, following: Hole) -> ProducerStates | None:
         """Returns the state of the newest snapshot between two holes, or None if no snapshot there has a producer."""

@@ -37,8 +37,8 @@ def replaying_producers(
 ) -> Generator[int, None, None]:
     """Replays the log from `start_offset` into `producers`, in steps. `producers` must hold the state at that offset.
 
-    With `rebuild_index_from`, the transaction index (which ends there) is rebuilt from that offset too. The replay ends at `end_offset`
-    if a hole ends there. Otherwise it skips only the segments from that offset on, which must have no producer ids.
+    With `rebuild_index_from`, the transaction index (which ends there) is rebuilt from that offset too. The batches and holes from
+    `end_offset` on are skipped.
 
     A rebuild also calls `write_snapshot` with the base offset of each later segment, as a roll does. The next replay could otherwise start
     before a marker that compaction has removed, and would leave its transaction open. And once retention has deleted the earlier segments,
@@ -60,14 +60,16 @@ def replaying_producers(
             if batch_count % BATCHES_PER_STEP == 0:
                 yield BATCHES_PER_STEP * WALK_US
             if isinstance(item, Hole):
+                if end_offset is not None and item.start_offset >= end_offset:
+                    break
                 if item.start_offset >= start_offset:
                     replay_hole(producers, item, segment.transaction_index.entries)
-                if item.end_offset == end_offset:
-                    break
                 continue
             position, header = item
             if header.base_offset < next_offset or header.next_offset > segment.next_offset:  # No checksum covers a base offset.
                 raise CorruptRecord(f"{segment.log_path} at position {position}: offset {header.base_offset} is out of order")
+            if end_offset is not None and header.base_offset >= end_offset:
+                break
             next_offset = header.next_offset
             aborted = replay_batch(producers, segment, position, header)
             decisive.note(producers, position, header)

@@ -36,7 +36,7 @@ from raftkafka.storage.bounds_file import UNKNOWN_OFFSET, BoundsRow, LogBounds
 from raftkafka.storage.checkpoints import COMPACTED_KEYS_FILE, GENERATION_FILE, LEADER_EPOCH_FILE, OFFSET_GAPS_FILE, PARTITION_METADATA_FILE
 from raftkafka.storage.cleaner import swap as cleaner_swap
 from raftkafka.storage.damage.holes import PLACEHOLDER_SEQUENCE, Hole, shows_hole
-from raftkafka.storage.damage.lost_commits import LostCommit, finding_lost_commits, placed_commits
+from raftkafka.storage.damage.lost_commits import LostCommit, placed_commits
 from raftkafka.storage.damage.markers import covering_batches, known_markers, marker_of, pass_deleted_holes
 from raftkafka.storage.damage.snapshots import HoleSnapshots
 from raftkafka.storage.damage.state import LogDamage
@@ -585,8 +585,6 @@ class PartitionLog:
             producer_snapshots.delete_after(self._disk, self.directory, self.log_end_offset)
             if self.producers.last_change_offset >= self.log_end_offset:
                 self.reload_producers()
-            if any(marker_offset >= end_offset for marker_offset in self.damage.lost_commits):  # It may belong to an earlier hole.
-                self.damage.lost_commits = run_to_completion(finding_lost_commits(self._segments, self.producers))
         self._update_holes()
         self._flush.truncated(self._segments.active.base_offset)
         if any(hole.end_offset == end_offset for hole in self._segments.active.holes):
@@ -856,7 +854,7 @@ class PartitionLog:
             end_compacted_transactions(self._segments, self.producers)
 
     def hole_snapshots(self) -> HoleSnapshots:
-        """Returns the writer of the producer snapshots for the present holes."""
+        """Returns the producer snapshots at the present holes."""
         return HoleSnapshots(
             disk=self._disk, directory=self.directory, segments=self._segments, producers=self.producers, holes=self.damage.holes
         )

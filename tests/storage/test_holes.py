@@ -1280,8 +1280,8 @@ def test_examination_ends_although_retention_keeps_deleting_segments() -> None:
     assert log.damage.is_damaged and len(log.segments) > 15
 
 
-def test_follower_gets_the_commit_marker_of_a_hole_after_the_repair_of_a_later_one() -> None:
-    """The marker gets an offset in the latest hole that may have had it."""
+def test_follower_gets_the_commit_marker_of_a_hole_before_and_after_the_repair_of_a_later_one() -> None:
+    """The follower keeps the batches that it gets for an accepted hole, and replaces those of the later one."""
     world = LogWorld(ONE_SEGMENT)
     marker_offset = write_transaction(world, b"committed", ControlType.COMMIT, sequence=0)
     offsets = [world.append(b"unrelated").base_offset for _ in range(3)]
@@ -1294,6 +1294,7 @@ def test_follower_gets_the_commit_marker_of_a_hole_after_the_repair_of_a_later_o
         run_to_completion(world.manager.examining(world.log))
         if offset == marker_offset:
             world.log.damage.accept_loss()
+    assert world.log.damage.lost_commits == {marker_offset: 7, offsets[1]: 7}
     world.log.truncate_to(offsets[1], Reason.DAMAGE)
     assert read_committed(world) == read_committed(copy_of(world)) == [b"committed"]
 

@@ -63,7 +63,7 @@ def _examining_once(disk: Disk, log: PartitionLog, last_epochs: dict[LogSegment,
             segments.insert(missing)
         log.damage.update(start_offset=log.log_start_offset, end_offset=log.log_end_offset)
         yield SEGMENT_US
-    log.damage.lost_commits = yield from finding_lost_commits(segments, log.producers)
+    log.damage.lost_commits = yield from finding_lost_commits(segments, log.producers, log.hole_snapshots())
     yield from log.hole_snapshots().writing_at_hole_ends()
     log.indexes_rebuilt()
     log.damage.needs_examination = False

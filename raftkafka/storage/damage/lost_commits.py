@@ -2,6 +2,9 @@
 
 No file has the offset of a commit marker, and each offset has room for one marker. So only a transaction that no other marker ends gets
 one. It gets the latest offset that is possible, because a follower that ends before the true marker must not have passed the new one.
+
+If a snapshot shows that the transaction had ended in an earlier hole, that hole gets a marker too. A follower may keep what it has got for
+the earlier hole, and fetch the true batches of the later one.
 """
 
 from __future__ import annotations
@@ -14,6 +17,7 @@ import attrs
 
 from raftkafka.storage.damage.holes import Hole, may_be_marker
 from raftkafka.storage.damage.markers import known_markers
+from raftkafka.storage.damage.snapshots import HoleSnapshots
 from raftkafka.storage.index import AbortedTransaction
 from raftkafka.storage.producers import ProducerStates
 from raftkafka.storage.record_batch import ControlType, read_end_transaction_marker
@@ -35,7 +39,9 @@ class LostCommit:
         return [header.base_offset for header in headers if header.producer_id == self.producer_id and may_be_marker(header)]
 
 
-def finding_lost_commits(segments: SegmentList, producers: ProducerStates) -> Generator[int, None, dict[int, int]]:
+def finding_lost_commits(
+    segments: SegmentList, producers: ProducerStates, snapshots: HoleSnapshots
+) -> Generator[int, None, dict[int, int]]:
     """Returns the producer id of each lost commit marker by its new offset. Raises `CorruptRecord` or `DiskError`."""
     if not any(segment.holes for segment in segments):
         return {}
@@ -62,7 +68,9 @@ def finding_lost_commits(segments: SegmentList, producers: ProducerStates) -> Ge
             if marker is None or marker.control_type is not ControlType.COMMIT:
                 lost.append(LostCommit(header.producer_id, candidates))
     lost += [LostCommit(producer_id, holes[first:]) for producer_id, first in awaiting_commit.items() if first < len(holes)]
-    return placed_commits(lost, known)
+    placed = placed_commits(lost, known)
+    earlier = [LostCommit(each.producer_id, [hole]) for each in lost if (hole := snapshots.ending_hole(each.producer_id, each.holes))]
+    return placed | placed_commits(earlier, known | {offset: (producer_id, ControlType.COMMIT) for offset, producer_id in placed.items()})
 
 
 def placed_commits(lost: Sequence[LostCommit], known: Mapping[int, tuple[int, ControlType]]) -> dict[int, int]:

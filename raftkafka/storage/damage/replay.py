@@ -73,7 +73,7 @@ class Replay:
         log.epochs.extend(self._epochs.entries)
         log.epochs.truncate_from_start(log.log_start_offset)
         yield from log.reloading_producers()
-        log.damage.lost_commits = yield from finding_lost_commits(log.segments, log.producers)
+        log.damage.lost_commits = yield from finding_lost_commits(log.segments, log.producers, log.hole_snapshots())
         yield from log.hole_snapshots().writing_at_hole_ends()
         log.indexes_rebuilt()
 

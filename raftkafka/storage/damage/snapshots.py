@@ -10,7 +10,7 @@ and it must still be open when a repair fetches its marker again.
 from __future__ import annotations
 
 from collections.abc import Generator, Sequence
-from itertools import zip_longest
+from itertools import pairwise, zip_longest
 
 import attrs
 
@@ -25,7 +25,7 @@ from raftkafka.storage.segments import SegmentList
 
 @attrs.frozen(kw_only=True)
 class HoleSnapshots:
-    """Writes the snapshots of one log from its present state. Its methods raise `CorruptRecord` or `DiskError`."""
+    """Writes and reads the snapshots at the holes of one log. Its methods raise `CorruptRecord` or `DiskError`."""
 
     _disk: Disk
     _directory: str
@@ -51,6 +51,14 @@ class HoleSnapshots:
         for hole, following in self._holes_with_markers():
             if hole.start_offset < offset < hole.end_offset:
                 yield from self._writing(offset, hole, following)
+
+    def ending_hole(self, producer_id: int, holes: Sequence[Hole]) -> Hole | None:
+        """Returns the first of these holes after which a snapshot shows no open transaction of a producer. It leaves out the last one."""
+        for hole, following in pairwise(holes):
+            stored = self._stored_between(hole, following)
+            if stored is not None and producer_id not in dict(stored.open_transactions()):
+                return hole
+        return None
 
     def _holes_with_markers(self) -> list[tuple[Hole, Hole | None]]:
         """Returns each hole that may have had a transaction marker, together with the next such hole."""

@@ -36,7 +36,7 @@ from raftkafka.storage.bounds_file import UNKNOWN_OFFSET, BoundsRow, LogBounds
 from raftkafka.storage.checkpoints import COMPACTED_KEYS_FILE, GENERATION_FILE, LEADER_EPOCH_FILE, OFFSET_GAPS_FILE, PARTITION_METADATA_FILE
 from raftkafka.storage.cleaner import swap as cleaner_swap
 from raftkafka.storage.damage.holes import PLACEHOLDER_SEQUENCE, Hole, shows_hole
-from raftkafka.storage.damage.lost_commits import LostCommit, placed_commits
+from raftkafka.storage.damage.lost_commits import LostCommit, finding_lost_commits, placed_commits
 from raftkafka.storage.damage.markers import covering_batches, known_markers, marker_of, pass_deleted_holes
 from raftkafka.storage.damage.snapshots import HoleSnapshots
 from raftkafka.storage.damage.state import LogDamage
@@ -589,6 +589,8 @@ class PartitionLog:
         self._flush.truncated(self._segments.active.base_offset)
         if any(hole.end_offset == end_offset for hole in self._segments.active.holes):
             self._roll_after_hole()
+            with _OfflineOnFailure(self):  # A lost commit marker may have had one of the removed offsets of that hole.
+                self.damage.lost_commits = run_to_completion(finding_lost_commits(self._segments, self.producers, self.hole_snapshots()))
         self._want_flush()
         return True
 

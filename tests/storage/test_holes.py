@@ -1350,6 +1350,8 @@ def test_commit_in_a_hole_survives_a_truncation_inside_that_hole() -> None:
     run_to_completion(world.manager.examining(world.log))
     world.log.truncate_to(marker_offset + 1, Reason.DIVERGENCE)
     assert (world.log.log_end_offset, world.log.producers.open_transactions()) == (marker_offset + 1, [])
+    world.give_up_holes()
+    assert read_committed(copy_of(world)) == [b"committed"]
 
 
 def test_truncation_that_finds_a_corrupt_commit_marker_keeps_the_snapshot_that_proves_the_commit() -> None:

@@ -111,6 +111,8 @@ def test_oldest_segments_are_deleted(config: LogConfig, wall_ms: int, start: int
     retention_bytes=st.sampled_from([-1, 0, 200]),
 )
 def test_retention_explains_where_a_peer_with_other_segments_starts(batches, retention_ms: int, retention_bytes: int) -> None:
+    if retention_ms >= 0 and retention_bytes >= 0:  # The next test has the exception for timestamps that are out of order.
+        batches = sorted(batches, key=lambda batch: batch[0])
     config = LogConfig(retention_ms=retention_ms, retention_bytes=retention_bytes)
     own = LogWorld(config)
     peer = LogWorld(config)
@@ -120,6 +122,19 @@ def test_retention_explains_where_a_peer_with_other_segments_starts(batches, ret
             if rolls_segment:
                 world.log.roll()
     assert not retains_records_before(own.log, retained(peer, wall_ms=5_000), wall_ms=5_000)
+
+
+def test_removed_replica_keeps_its_log_if_only_both_limits_together_explain_where_a_peer_starts() -> None:
+    """The peer has deleted a new batch because of its size, and then the older ones after it. The result is a needless stray log."""
+    config = LogConfig(retention_ms=2_000, retention_bytes=200)
+    own = LogWorld(config)
+    peer = LogWorld(config)
+    for timestamp in (3_000, 1_000, 1_000, 1_000):
+        own.append(b"a", timestamp=timestamp)
+        peer.append(b"a", timestamp=timestamp)
+        peer.log.roll()
+    assert retained(peer, wall_ms=5_000) == 4
+    assert retains_records_before(own.log, 4, wall_ms=5_000)
 
 
 @pytest.mark.parametrize(

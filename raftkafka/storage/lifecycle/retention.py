@@ -131,6 +131,7 @@ def retains_records_before(log: PartitionLog, offset: int, *, wall_ms: int) -> b
     """Returns whether a log has records before an offset that retention cannot have deleted on another replica.
 
     Each replica applies retention at its own times and segment boundaries, so another one often starts later for that reason alone.
+    One limit must explain the whole difference. With timestamps out of order, both together can delete more, and the log is then kept.
     """
     config = log.config
     if offset <= log.log_start_offset:

@@ -55,10 +55,11 @@ def record_follower_progress(replicas: Replicas, fetched: FetchedPartition, now_
         if leader is None:
             return None
         log, last_epoch = partition.log, requested.last_fetched_epoch
-        if last_epoch != log.epochs.latest_epoch and not log.epochs.agrees_with(last_epoch, requested.fetch_offset - 1):
-            log.verify_batch(requested.fetch_offset - 1)  # The follower may have got a corrupt leader epoch from this log.
-        if not replicas.unsafe_ignore_divergence and diverging_epoch(partition, context, requested) is not None:
-            return None
+        if last_epoch != log.epochs.latest_epoch:  # In the latest epoch, a log can diverge only after this log's end.
+            if not log.epochs.agrees_with(last_epoch, requested.fetch_offset - 1):
+                log.verify_batch(requested.fetch_offset - 1)  # The follower may have got a corrupt leader epoch from this log.
+            if not replicas.unsafe_ignore_divergence and diverging_epoch(partition, context, requested) is not None:
+                return None
         _check_bounds(partition, requested.fetch_offset)
         if requested.log_start_offset == NO_REPLICA:  # Such a fetch must not count, even if the replica has been added again since.
             return None

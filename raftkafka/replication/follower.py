@@ -27,7 +27,7 @@ from raftkafka.replication.partition import UNKNOWN_OFFSET, Partition
 from raftkafka.replication.refetch import Refetch, deleted_end_offset_of, has_records, refetch_offset, restart_offset_of
 from raftkafka.replication.replicas import Replicas
 from raftkafka.storage.damage.lost_end import accept_end
-from raftkafka.storage.record_batch import HEADER_SIZE, batches, read_header
+from raftkafka.storage.record_batch import HEADER_SIZE, batches, read_base_offset
 from raftkafka.storage.removal import Disposal, Reason
 
 UNKNOWN_EPOCH = -1
@@ -70,7 +70,7 @@ def apply_fetched(replicas: Replicas, partition: Partition, result: FetchPartiti
     end_offset, high_watermark = log.log_end_offset, partition.high_watermark
     for buffer in result.records:
         if len(buffer) >= HEADER_SIZE:
-            if read_header(buffer).base_offset < log.log_end_offset:
+            if read_base_offset(buffer) < log.log_end_offset:
                 _make_room(replicas, partition, buffer)
             if not log.append_as_follower(buffer).size_bytes:  # A leader sends only whole batches, so their length is corrupt.
                 raise CorruptRecord(f"the fetched records end within the batch at offset {log.log_end_offset}")

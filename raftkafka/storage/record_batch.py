@@ -141,6 +141,12 @@ class EndTransactionMarker(NamedTuple):
     coordinator_epoch: int
 
 
+def read_base_offset(buffer: Buffer) -> int:
+    """Returns the base offset of the first batch without validating it."""
+    base_offset: int = _OFFSET.unpack_from(buffer)[0]
+    return base_offset
+
+
 def read_attributes(buffer: Buffer) -> int:
     """Returns the attributes of the first batch without validating it, or 0 if the buffer is shorter than a header."""
     return _ATTRIBUTES.unpack_from(buffer, CRC_START)[0] if len(buffer) >= HEADER_SIZE else 0

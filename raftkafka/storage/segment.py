@@ -68,13 +68,6 @@ class IndexEntry(NamedTuple):
     max_timestamp_offset: int
 
 
-class SegmentRead(NamedTuple):
-    """Complete batches, and the offset after the last one."""
-
-    data: Buffer
-    next_offset: int
-
-
 class LogSegment:
     """The batches from `base_offset` up to `next_offset` (exclusive)."""
 
@@ -174,8 +167,11 @@ class LogSegment:
 
     def read(
         self, start_offset: int, epochs: LeaderEpochCache, *, end_offset: int, max_bytes: int, at_least_one_batch: bool, verify_all: bool
-    ) -> SegmentRead:
-        """Reads batches from the one that contains (or follows) `start_offset` up to but excluding the one that contains `end_offset`."""
+    ) -> tuple[Buffer, int]:
+        """Reads batches from the one that contains (or follows) `start_offset` up to but excluding the one that contains `end_offset`.
+
+        Returns the complete batches, and the offset after the last one.
+        """
         position, base_offset = self._locate(start_offset)
         limit, next_offset = (self.size_bytes, self.next_offset) if end_offset >= self.next_offset else self._locate(end_offset)
         for hole in self.holes:
@@ -186,7 +182,7 @@ class LogSegment:
                 break
         length = limit - position
         if length <= 0:
-            return SegmentRead(b"", next_offset)
+            return b"", next_offset
         if length <= max_bytes:
             data: Buffer = self._read(position, length)
             if len(data) != length:
@@ -199,7 +195,7 @@ class LogSegment:
             if verify_all or (position < self._unverified_end and position + len(data) > self._unverified_start):
                 self._verify_batches(data, position, epochs, start_offset=base_offset)
             self._remember(next_offset, position + len(data))
-        return SegmentRead(data, next_offset)
+        return data, next_offset
 
     def find(self, offset: int) -> tuple[int, int]:
         """Returns the position and base offset of the batch that contains or follows `offset`, or the segment's end if there is none."""

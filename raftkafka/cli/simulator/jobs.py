@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import gc
 import multiprocessing
+import os
+import threading
 import time
 import traceback
 from collections import Counter, deque
@@ -116,13 +118,26 @@ def reduce_gc_frequency() -> None:
     gc.set_threshold(*THRESHOLDS)
 
 
+def _prepare_worker() -> None:
+    reduce_gc_frequency()
+    threading.Thread(target=_exit_with_parent, daemon=True).start()
+
+
+def _exit_with_parent() -> None:
+    """Ends this worker when its parent has exited. After a signal, the parent may not have shut the pool down."""
+    parent = multiprocessing.parent_process()
+    assert parent is not None
+    parent.join()
+    os._exit(1)
+
+
 class Workers:
     """A pool of processes that run jobs. Leaving the context manager shuts them down."""
 
     def __init__(self, count: int) -> None:
         self.count = count
         context = multiprocessing.get_context("fork" if is_linux() else "spawn")
-        self._pool = ProcessPoolExecutor(count, mp_context=context, initializer=reduce_gc_frequency)
+        self._pool = ProcessPoolExecutor(count, mp_context=context, initializer=_prepare_worker)
 
     def __enter__(self) -> Workers:
         return self

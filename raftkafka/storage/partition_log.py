@@ -569,7 +569,7 @@ class PartitionLog:
             self.truncate_fully_and_start_at(offset, disposal)
             return True
         with _OfflineOnFailure(self):
-            run_to_completion(self.hole_snapshots().writing_before_truncation(offset))
+            run_to_completion(self._hole_snapshots().writing_before_truncation(offset))
         if offset < self._checkpoint_offset:
             self._remove_checkpoint()
         self._lower_recovery_point(max(segment.base_offset for segment in self._segments if segment.base_offset <= offset))
@@ -590,7 +590,7 @@ class PartitionLog:
         if any(hole.end_offset == end_offset for hole in self._segments.active.holes):
             self._roll_after_hole()
             with _OfflineOnFailure(self):  # A lost commit marker may have had one of the removed offsets of that hole.
-                self.damage.lost_commits = run_to_completion(finding_lost_commits(self._segments, self.producers, self.hole_snapshots()))
+                run_to_completion(self.deriving_lost_commits())
         self._want_flush()
         return True
 
@@ -855,7 +855,13 @@ class PartitionLog:
         if self.has_gaps:
             end_compacted_transactions(self._segments, self.producers)
 
-    def hole_snapshots(self) -> HoleSnapshots:
+    def deriving_lost_commits(self) -> Generator[int, None, None]:
+        """Finds the commit markers that were in the holes, and writes the snapshots that prove them. Call it when the holes change."""
+        snapshots = self._hole_snapshots()
+        self.damage.lost_commits = yield from finding_lost_commits(self._segments, self.producers, snapshots)
+        yield from snapshots.writing_at_hole_ends()
+
+    def _hole_snapshots(self) -> HoleSnapshots:
         """Returns the producer snapshots at the present holes."""
         return HoleSnapshots(
             disk=self._disk, directory=self.directory, segments=self._segments, producers=self.producers, holes=self.damage.holes

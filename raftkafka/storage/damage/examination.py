@@ -14,7 +14,6 @@ from collections.abc import Generator
 from raftkafka.base.disk import Disk
 from raftkafka.base.errors import CorruptRecord, DiskError
 from raftkafka.storage.damage.holes import Hole
-from raftkafka.storage.damage.lost_commits import finding_lost_commits
 from raftkafka.storage.damage.scan import SegmentContent, SegmentScanner, first_header
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import NO_EPOCH
@@ -63,8 +62,7 @@ def _examining_once(disk: Disk, log: PartitionLog, last_epochs: dict[LogSegment,
             segments.insert(missing)
         log.damage.update(start_offset=log.log_start_offset, end_offset=log.log_end_offset)
         yield SEGMENT_US
-    log.damage.lost_commits = yield from finding_lost_commits(segments, log.producers, log.hole_snapshots())
-    yield from log.hole_snapshots().writing_at_hole_ends()
+    yield from log.deriving_lost_commits()
     log.indexes_rebuilt()
     log.damage.needs_examination = False
     log.damage.on_change(None)

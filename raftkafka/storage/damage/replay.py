@@ -15,7 +15,6 @@ from raftkafka.base.disk import Disk
 from raftkafka.storage import producer_snapshots
 from raftkafka.storage.damage.examination import SEGMENT_US
 from raftkafka.storage.damage.holes import Hole
-from raftkafka.storage.damage.lost_commits import finding_lost_commits
 from raftkafka.storage.index import AbortedTransaction
 from raftkafka.storage.leader_epochs import LeaderEpochCache
 from raftkafka.storage.partition_log import PartitionLog
@@ -73,8 +72,7 @@ class Replay:
         log.epochs.extend(self._epochs.entries)
         log.epochs.truncate_from_start(log.log_start_offset)
         yield from log.reloading_producers()
-        log.damage.lost_commits = yield from finding_lost_commits(log.segments, log.producers, log.hole_snapshots())
-        yield from log.hole_snapshots().writing_at_hole_ends()
+        yield from log.deriving_lost_commits()
         log.indexes_rebuilt()
 
     def _plausible_aborts(self) -> list[AbortedTransaction]:

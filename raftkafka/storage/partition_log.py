@@ -14,6 +14,7 @@ Sources: Apache Kafka's file formats; KIP-101 (leader epochs), KIP-98 (producer 
 
 from __future__ import annotations
 
+import contextlib
 import weakref
 import zlib
 from collections.abc import Callable, Collection, Generator, Sequence
@@ -60,7 +61,7 @@ from raftkafka.storage.record_batch import (
 from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
 from raftkafka.storage.recovery.checkpoint import RecoveryCheckpoint
 from raftkafka.storage.recovery.producer_replay import end_compacted_transactions, recalled_batches, replaying_producers
-from raftkafka.storage.removal import Disposal, Reason, StrayLog, remove_segment, rename_for_deletion
+from raftkafka.storage.removal import Disposal, Reason, StrayLog, remove_segment, removing_all_segments, rename_for_deletion
 from raftkafka.storage.segment import DELETED_SUFFIX, Extent, LogSegment
 from raftkafka.storage.segments import SegmentList
 
@@ -602,13 +603,16 @@ class PartitionLog:
         self._remove_checkpoint()
         self._lower_recovery_point(0)
         self.bounds_row.write(LogBounds(min_start_offset=max(offset, self.log_start_offset)))
+        # A crash may leave expired records behind, because the next fetch removes them again. That saves three fsyncs.
+        may_leave_rest = disposal is Reason.RETENTION or not self.size_bytes
         with _OfflineOnFailure(self):
             self.remove_retired(below_offset=self.log_start_offset, overlapping=disposal)  # The new segment may have one of their names.
             self.log_start_offset = self.log_end_offset = offset
             reuses_deleted_offsets = offset < self.deleted_end_offset
             self.deleted_end_offset = min(self.deleted_end_offset, offset)
-            self.damage.set_restored(False)
-            self._segments.replace_all(self._disk, LogSegment(self._disk, self.directory, offset), disposal)
+            with contextlib.nullcontext() if may_leave_rest else removing_all_segments(self._disk, self.directory):
+                self.damage.set_restored(False)
+                self._segments.replace_all(self._disk, LogSegment(self._disk, self.directory, offset), disposal)
             self._segments.active.create_file()  # The file name tells the next startup where the log begins.
             self.bounds_row.write(self.bounds)
             self.epochs.clear()

@@ -7,18 +7,20 @@ from __future__ import annotations
 
 import contextlib
 import enum
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from itertools import count
 
 from raftkafka.base.disk import Disk, write_new_file
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.storage.checkpoints import OFFSET_GAPS_FILE, PARTITION_METADATA_FILE
 from raftkafka.storage.index import encode_aborted
-from raftkafka.storage.segment import LOG_SUFFIX, TRANSACTION_INDEX_SUFFIX, LogSegment
+from raftkafka.storage.segment import LOG_SUFFIX, SUFFIXES, TRANSACTION_INDEX_SUFFIX, LogSegment
 
 MAX_NAME_LENGTH = 255
 STRAY_SUFFIX = "-stray"
 COPY_CHUNK_BYTES = 1 << 20
+REMOVAL_FILE = "removing-segments"
+"""The empty file in a partition's directory while the broker removes all segments."""
 
 
 class Reason(enum.Enum):
@@ -114,6 +116,33 @@ def _has_content(disk: Disk, segment: LogSegment) -> bool:
         return True
     index_path = segment.transaction_index.path
     return disk.exists(index_path) and bool(disk.read_file(index_path))
+
+
+@contextlib.contextmanager
+def removing_all_segments(disk: Disk, directory: str) -> Iterator[None]:
+    """Makes the removal of all segments atomic: after a crash in this context, the next startup calls `finish_removal`.
+
+    The first part of a log would otherwise seem intact, although it may need a later marker or tombstone that the leader no longer has.
+    """
+    disk.replace_file(f"{directory}/{REMOVAL_FILE}", b"")
+    yield
+    _end_removal(disk, directory)
+
+
+def finish_removal(disk: Disk, directory: str, observe: Callable[[ObservedEvent], None]) -> None:
+    """Moves the segments that an interrupted removal has left to a stray log. The leader that had their records may be gone."""
+    stray = StrayLog(disk, directory, why="the previous process had begun to remove the whole log", observe=observe)
+    stems = {name.partition(".")[0] for name in disk.list_dir(directory) if name.endswith(SUFFIXES)}
+    for stem in sorted(filter(str.isdigit, stems)):
+        remove_segment(disk, LogSegment(disk, directory, int(stem)), stray)
+    _end_removal(disk, directory)
+
+
+def _end_removal(disk: Disk, directory: str) -> None:
+    path = f"{directory}/{REMOVAL_FILE}"
+    disk.fsync(path)  # This also fsyncs the directory, so that no segment can return without the file.
+    disk.delete(path)
+    disk.fsync(path)  # The file must not return after the log has new records.
 
 
 def truncate_segment(segment: LogSegment, offset: int, disposal: Disposal) -> None:

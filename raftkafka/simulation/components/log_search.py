@@ -67,6 +67,7 @@ def run_seed(seed: int, disabled_rules: Rules) -> None:
             search.recreate_topic()
             walk.run(search.operations(), search.check, steps=STEPS_AFTER_RECREATION)
             search.check_contents()
+        search.interrupt_removal()
 
 
 def _as_cleaned_by_a_leader(batch: ModelBatch) -> bytes:
@@ -343,6 +344,26 @@ class LogSearch:
         self._model.restart_at(offset)
         self._begin_epoch()
         self._flush()
+
+    def interrupt_removal(self) -> None:
+        """Crashes while the whole log is removed. Its first part must not remain alone, because compaction may have relied on the rest."""
+        self._flush()
+        log = self._log
+        end_offset = log.log_end_offset
+        self._disk.changes_before_kill = self._rng.randrange(4 * len(log.segments) + 4)
+        try:
+            log.truncate_fully_and_start_at(log.log_start_offset, Reason.DAMAGE)
+        except KilledMidStep as interrupted:
+            self._walk.note(f"the broker removes the whole log, and is killed before it changes {interrupted}")
+        self._disk.changes_before_kill = None
+        if self._walk.chance(0.5):
+            self._walk.note("the power fails")
+            self._disk.crash(self._rng)
+        self._start()
+        log = self._log
+        require(log.offline_reason is None, "log-online", f"the log is offline: {log.offline_reason}")
+        is_whole = log.log_end_offset == end_offset and not log.damage.holes
+        require(is_whole or not log.size_bytes, "recovery", f"the log has kept the offsets below {log.log_end_offset} of {end_offset}")
 
     def _delete_records(self) -> None:
         model = self._model

@@ -34,7 +34,7 @@ from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
 from raftkafka.storage.recovery.consistency import Expectation, require_bounds, requiring_consistency
 from raftkafka.storage.recovery.crash_recovery import OPEN_SEGMENT_US, CrashRecovery
-from raftkafka.storage.removal import OVERLAPS_LOG_START, Disposal, Reason, StrayLog, remove_segment
+from raftkafka.storage.removal import OVERLAPS_LOG_START, REMOVAL_FILE, Disposal, Reason, StrayLog, finish_removal, remove_segment
 from raftkafka.storage.segment import DELETED_SUFFIX, LOG_SUFFIX, SUFFIXES, TRANSACTION_INDEX_SUFFIX, LogSegment
 
 OPEN_LOG_US = 80
@@ -152,6 +152,9 @@ class _Opening:
         names = disk.list_dir(directory)
         if any(name.endswith((CLEANED_SUFFIX, REPLACED_SUFFIX, SWAP_SUFFIX)) for name in names):
             finish_swaps(disk, directory)
+            names = disk.list_dir(directory)
+        if REMOVAL_FILE in names:
+            finish_removal(disk, directory, self.observe)
             names = disk.list_dir(directory)
         stems = {name.removesuffix(LOG_SUFFIX) for name in names if name.endswith(LOG_SUFFIX)}
         for name in names:

@@ -245,7 +245,7 @@ def _divergence(replicas: Replicas, partition: Partition, offset: int) -> Dispos
     registration = replicas.image.partition(partition.key)
     if log.damage.is_unconfirmed:
         why = "the files of the log were changed, and it diverges from the leader's log"
-    elif offset < partition.high_watermark:
+    elif offset < max(partition.high_watermark, log.compacted_keys_end_offset()):  # After a kill, the high watermark may be outdated.
         why = "the leader lacks these committed records"
     elif log.damage.is_damaged:
         why = "the log is damaged, and the leader lacks its last records"

@@ -195,6 +195,7 @@ def test_follower_that_has_compacted_with_diverging_records_fetches_its_whole_lo
     world.create_topic(1, 2, isr=(1,), epoch=9)
     world.advance(SETTLE_MS)
     assert world[2].values() == ["a", "b", "c"]
+    assert world[2].disk.exists("data/events-0.1-stray"), "the records were committed, although the stored high watermark is 0"
 
 
 def test_high_watermark_stays_within_the_log_if_the_disk_fails_during_a_truncation() -> None:

@@ -15,7 +15,7 @@ from __future__ import annotations
 import copy
 import enum
 import struct
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import NamedTuple
 
 from crc32c import crc32c
@@ -255,11 +255,13 @@ class ProducerStates:
             self._unreplicated[entry.transaction_first_offset] = marker_offset
             entry.transaction_first_offset = NO_OFFSET
 
-    def forget_open_transactions(self) -> None:
-        """Makes each open transaction begin with its next batch, if it has one."""
+    def set_open_transactions(self, transactions: Iterable[tuple[int, int]]) -> None:
+        """Leaves only the transactions with these (producer id, first offset) open. Any other begins again with its next batch."""
         for producer_id in self._ongoing.values():
             self._entries[producer_id].transaction_first_offset = NO_OFFSET
         self._ongoing = {}
+        for producer_id, first_offset in sorted(transactions, key=lambda each: each[1]):
+            self.begin_transaction(producer_id, first_offset)
 
     def first_unstable_offset(self, high_watermark: int) -> int | None:
         """Returns the first offset of the oldest transaction that has no marker below the high watermark, or None."""

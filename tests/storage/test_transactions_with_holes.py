@@ -11,6 +11,7 @@ from collections.abc import Callable
 import attrs
 import pytest
 
+from raftkafka.base.disk import write_new_file
 from raftkafka.base.scheduler import run_to_completion
 from raftkafka.storage.damage.lost_end import accept_end
 from raftkafka.storage.record_batch import HEADER_SIZE, BatchHeader, ControlType
@@ -56,6 +57,13 @@ class Walk:
             if producer_id not in self.open:
                 self.transactions.append(self.open.setdefault(producer_id, Transaction()))
             self.open[producer_id].headers.append(self.world.headers()[-1])
+
+    def write_if_accepted(self) -> None:
+        """Writes one more batch, unless a hole has hidden some producer's sequence number."""
+        if len(self.right_sequences()) == len(self.world.log.producers):
+            offset = self.world.log.log_end_offset
+            self.write()
+            self.batches[offset] = bytes(self.world.log.read(offset, max_bytes=1).records[0])
 
     def corrupt(self) -> None:
         """Stops the broker, corrupts some batches, and starts it."""
@@ -121,6 +129,27 @@ class Walk:
         self.fetch_rest()
         assert self.right_outcomes() >= right_before
 
+    def undo_new_damage(self) -> None:
+        """Destroys a batch after the holes, runs the broker, and puts the file back. The log must then know what it knew before."""
+        rng, world = self.rng, self.world
+        start_offset = max((hole.end_offset for hole in world.log.damage.holes), default=0)
+        offsets = [offset for offset in self.batches if start_offset <= offset < world.log.log_end_offset]
+        if not offsets:
+            return
+        path, position = place_of(world, rng.choice(offsets))
+        right_before, sequences_before = self.right_outcomes(), self.right_sequences()
+        stop(world, rng.choice(STOPS))
+        content = world.disk.read_file(path)
+        world.disk.overwrite_externally(path, position, bytes(HEADER_SIZE))
+        self.restart()
+        if world.log.damage.expected_end_offset:  # The log has lost its end, and with it the snapshots that know its last holes.
+            return
+        stop(world, rng.choice(STOPS))
+        write_new_file(world.disk, path, content)
+        self.restart()
+        assert self.right_outcomes() >= right_before
+        assert self.right_sequences() >= sequences_before
+
     def diverge(self) -> None:
         """Truncates at a batch that may be in a hole or follow one. A member of the ISR must keep every offset before it."""
         log = self.world.log
@@ -167,6 +196,10 @@ class Walk:
                 if outcome is transaction.outcome:
                     right.add(offset)
         return right
+
+    def right_sequences(self) -> set[int]:
+        """Returns the producers whose next sequence number the log knows."""
+        return {each.producer_id for each in self.world.log.producers.entries if each.last_sequence + 1 == self.sequences[each.producer_id]}
 
     def served_header(self, written: BatchHeader) -> BatchHeader | None:
         """Returns the header with which a consumer gets a batch, or None if it does not get that batch."""
@@ -218,8 +251,20 @@ def run_seed_with_truncation(seed: int) -> None:
     walk.rng.choice((walk.repair_new_damage, walk.diverge))()
 
 
+def run_seed_with_returned_file(seed: int) -> None:
+    walk = Walk(seed)
+    for _ in range(walk.rng.randint(5, 15)):
+        walk.write()
+    walk.destroy_adjacent_batches()
+    walk.world.give_up_holes()
+    accept_end(walk.world.log, leader_epoch=0)
+    for _ in range(walk.rng.randint(0, 10)):
+        walk.write_if_accepted()
+    walk.undo_new_damage()
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize("run", [run_seed, run_seed_with_truncation])
+@pytest.mark.parametrize("run", [run_seed, run_seed_with_truncation, run_seed_with_returned_file])
 @pytest.mark.parametrize("part", range(4))
 def test_corruption_changes_no_outcome(part: int, run: Callable[[int], None]) -> None:
     for seed in range(part * 500, part * 500 + 500):

@@ -11,6 +11,6 @@ Read in this order:
 4. `examination.py`: scans an open log in which a read has found corrupt data.
 5. `opening.py`: opens a damaged log at startup, and `replay.py` rebuilds the state that is derived from its batches.
 6. `markers.py`: what a reader gets when it passes a hole. `lost_commits.py` finds the commit markers among that.
-7. `snapshots.py`: keeps a transaction that has ended in a hole from opening again.
+7. `snapshots.py`: keeps a transaction that has ended in a hole from opening again. `snapshot_correction.py` corrects outdated snapshots.
 8. `lost_end.py`: continues a log that has lost its last records.
 """

@@ -1,8 +1,8 @@
 """Rebuilds the leader epochs, the transaction indexes and the producer state of a log that was scanned at startup.
 
 Up to the first hole, they follow from the batches alone. From there on, the batches no longer tell everything, so the log keeps what its
-files said: every entry of a transaction index that no intact batch contradicts, every producer snapshot, and the leader epochs that began
-in a hole.
+files said: the transaction indexes and the producer snapshots, as far as no intact batch contradicts them, and the leader epochs that
+began in a hole.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from raftkafka.base.disk import Disk
 from raftkafka.storage import producer_snapshots
 from raftkafka.storage.damage.examination import SEGMENT_US
 from raftkafka.storage.damage.holes import Hole
+from raftkafka.storage.damage.snapshot_correction import SnapshotCorrection
 from raftkafka.storage.index import AbortedTransaction
 from raftkafka.storage.leader_epochs import LeaderEpochCache
 from raftkafka.storage.partition_log import PartitionLog
@@ -53,16 +54,19 @@ class Replay:
         first_offset = log.segments[0].base_offset
         producer_snapshots.load_newest(disk, log.directory, self._producers, first_offset, first_offset)
         if log.has_gaps:  # Compaction may have removed the marker of a transaction whose records were all deleted.
-            self._producers.forget_open_transactions()
+            self._producers.set_open_transactions(())
         # Without a hole, all snapshots are written anew. One from the time of a hole lacks the batches that were in it.
         producer_snapshots.delete_after(disk, log.directory, log.log_end_offset if holes else first_offset)
+        correction = SnapshotCorrection(disk, log.directory)
         for segment in log.segments:
+            correction.correct_until(segment.base_offset)
             if first_offset < segment.base_offset <= intact_end_offset:
                 producer_snapshots.write(disk, log.directory, self._producers, segment.base_offset)
             elif self._proved_from_offset:
                 self._load_snapshot(segment.base_offset)
-            yield from self._replaying_segment(segment)
+            yield from self._replaying_segment(segment, correction)
             yield SEGMENT_US
+        correction.correct_until(log.log_end_offset)
         for entry in self._plausible_aborts():
             if entry.last_offset >= intact_end_offset and (possible := self._possible_part(entry, holes)) is not None:
                 self._aborts[entry.last_offset] = _merged(possible, self._aborts.get(entry.last_offset))
@@ -108,15 +112,17 @@ class Replay:
             self._producers = stored
             self._proved_from_offset = 0
 
-    def _replaying_segment(self, segment: LogSegment) -> Generator[int, None, None]:
+    def _replaying_segment(self, segment: LogSegment, correction: SnapshotCorrection) -> Generator[int, None, None]:
         for count, item in enumerate(segment.walk_with_holes(), 1):
             if isinstance(item, Hole):
+                correction.pass_hole(item.start_offset)
                 self._passed_holes.append(item)
                 replay_hole(self._producers, item, self._known_aborts)
                 if item.may_have_markers and item.start_offset < item.end_offset:
                     self._proved_from_offset = item.end_offset
                 continue
             position, header = item
+            correction.pass_batch(header)
             if self._passed_holes:
                 self._assign_hole_epochs(next_epoch=header.partition_leader_epoch)
             if header.partition_leader_epoch != self._epochs.latest_epoch:

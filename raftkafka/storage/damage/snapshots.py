@@ -78,9 +78,7 @@ class HoleSnapshots:
         still_open = {each for each in uncommitted_transactions(aborts, later) if each[1] < offset}
         if offset == hole.end_offset and still_open == set(replayed.open_transactions()):
             return
-        replayed.forget_open_transactions()
-        for producer_id, first_offset in sorted(still_open, key=lambda each: each[1]):
-            replayed.begin_transaction(producer_id, first_offset)
+        replayed.set_open_transactions(still_open)
         producer_snapshots.write(self._disk, self._directory, replayed, offset)
 
     def _replaying_until(self, offset: int) -> Generator[int, None, ProducerStates]:

@@ -27,6 +27,7 @@ from raftkafka.replication.partition import UNKNOWN_OFFSET, Partition
 from raftkafka.replication.refetch import Refetch, deleted_end_offset_of, has_records, refetch_offset, restart_offset_of
 from raftkafka.replication.replicas import Replicas
 from raftkafka.storage.damage.lost_end import accept_end
+from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import HEADER_SIZE, batches, read_base_offset
 from raftkafka.storage.removal import Disposal, Reason
 
@@ -70,8 +71,8 @@ def apply_fetched(replicas: Replicas, partition: Partition, result: FetchPartiti
     end_offset, high_watermark = log.log_end_offset, partition.high_watermark
     for buffer in result.records:
         if len(buffer) >= HEADER_SIZE:
-            if read_base_offset(buffer) < log.log_end_offset:
-                _make_room(replicas, partition, buffer)
+            if read_base_offset(buffer) < log.log_end_offset and not _make_room(replicas, partition, buffer):
+                return FetchAction.MOVED
             if not log.append_as_follower(buffer).size_bytes:  # A leader sends only whole batches, so their length is corrupt.
                 raise CorruptRecord(f"the fetched records end within the batch at offset {log.log_end_offset}")
     _update_high_watermark(replicas, partition, result.high_watermark)
@@ -256,24 +257,34 @@ def _divergence(replicas: Replicas, partition: Partition, offset: int) -> Dispos
     return log.new_stray_log(why, replicas.outputs.append)
 
 
-def _make_room(replicas: Replicas, partition: Partition, records: Buffer) -> None:
+def _make_room(replicas: Replicas, partition: Partition, records: Buffer) -> bool:
     """Moves the log end offset back to fetched batches that begin before it, unless they may be corrupt. That has two valid causes.
 
     After DeleteRecords, the leader's log start offset may be in the middle of a batch. An empty follower appends the whole batch, and then
     advances its log start offset. And a leader sends batches without records for the whole of a hole whose loss was accepted.
+
+    Returns False if the follower must not append the batches, because it first has to fetch earlier ones again.
     """
     log = partition.log
     end_offset = log.log_end_offset
     headers = [header for _, header in batches(records) if header.base_offset <= end_offset]
     is_contiguous = all(header.next_offset == following.base_offset for header, following in pairwise(headers))
     if not headers or not is_contiguous or headers[-1].next_offset <= end_offset:
-        return
+        return True
     if end_offset == log.log_start_offset:
         with partition.moving_log_bounds():
             log.truncate_fully_and_start_at(headers[0].base_offset, Reason.RETENTION)
     elif not any(map(has_records, headers)):
         stray = log.new_stray_log("an operator has accepted that the leader lacks these records", replicas.outputs.append)
-        _truncate(replicas, partition, headers[0].base_offset, reason="accepted-loss", disposal=stray)
+        offset = _kept_end_offset(log, lost_from_offset=headers[0].base_offset)
+        _truncate(replicas, partition, offset, reason="accepted-loss", disposal=stray)
+        return offset == headers[0].base_offset
+    return True
+
+
+def _kept_end_offset(log: PartitionLog, *, lost_from_offset: int) -> int:
+    """Returns where a log ends if it gives up its last records. It keeps nothing if the cleaner has used those to remove older ones."""
+    return log.log_start_offset if lost_from_offset < log.compacted_keys_end_offset() else lost_from_offset
 
 
 def _has_unverifiable_tail(partition: Partition, leader_log_start_offset: int) -> bool:
@@ -306,9 +317,8 @@ def _truncate_to_divergence(
     )
     if offset < log.log_start_offset:  # After an unclean election, the leader has new records at offsets that this log has deleted.
         return _restart_log(replicas, partition, result)
-    if offset < log.compacted_keys_end_offset():  # After an unclean election, the cleaner has used records that diverge.
-        offset = log.log_start_offset
-    _truncate(replicas, partition, min(offset, log.log_end_offset), reason="diverged")
+    offset = _kept_end_offset(log, lost_from_offset=min(offset, log.log_end_offset))
+    _truncate(replicas, partition, offset, reason="diverged")
     return FetchAction.MOVED
 
 

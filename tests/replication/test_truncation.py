@@ -7,7 +7,10 @@ from __future__ import annotations
 
 import pytest
 
+from raftkafka.protocol.fetch_codec import FetchPartitionResult
+from raftkafka.replication.follower import FetchAction, apply_fetched
 from raftkafka.simulation.components.replication.world import KEY, SETTLE_MS, World
+from raftkafka.storage.damage.markers import covering_batches
 
 Log = tuple[tuple[int, str], ...]
 
@@ -196,6 +199,17 @@ def test_follower_that_has_compacted_with_diverging_records_fetches_its_whole_lo
     world.advance(SETTLE_MS)
     assert world[2].values() == ["a", "b", "c"]
     assert world[2].disk.exists("data/events-0.1-stray"), "the records were committed, although the stored high watermark is 0"
+
+
+@pytest.mark.parametrize(("compacted_keys_end_offset", "end_offset"), [(2, 6), (3, 0)])
+def test_follower_that_has_compacted_with_records_of_an_accepted_hole_starts_anew(compacted_keys_end_offset: int, end_offset: int) -> None:
+    world = replicate(((1, "abcd"),), ((1, "abcd"),))
+    follower = world[2].partition()
+    follower.log.note_compacted_keys(compacted_keys_end_offset)
+    hole = covering_batches({}, follower.log.epochs, start_offset=2, end_offset=6)
+    result = FetchPartitionResult(None, KEY.topic_id, KEY.partition, high_watermark=6, log_start_offset=0, records=(hole,))
+    assert apply_fetched(world[2].manager._replicas, follower, result) is FetchAction.MOVED
+    assert follower.log.log_end_offset == end_offset
 
 
 def test_high_watermark_stays_within_the_log_if_the_disk_fails_during_a_truncation() -> None:

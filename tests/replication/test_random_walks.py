@@ -51,6 +51,10 @@ def test_retention_may_delete_diverging_records_between_an_unclean_election_and_
     run_seed(603746381, NO_RULES)
 
 
+def test_earlier_log_of_a_replica_may_return_with_its_failed_directory() -> None:
+    run_seed(945763956, NO_RULES)
+
+
 @pytest.mark.long
 @pytest.mark.sweep
 def test_every_possible_pair_of_a_change_and_a_waiting_request_occurs() -> None:

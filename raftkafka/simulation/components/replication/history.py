@@ -69,9 +69,15 @@ class History:
     # Changes of the logs.
 
     def opened(self, node_id: int, log: PartitionLog) -> None:
-        """Adopts the content of a log that was just created or recovered."""
-        full = (self.logs[node_id] + [None] * log.log_end_offset)[: log.log_end_offset]
-        for entry in stored_entries(log):
+        """Adopts the content of a log that was just created or recovered.
+
+        It may be longer than the broker's last one, if a failed directory has returned. It then has the history of its last record.
+        """
+        stored = stored_entries(log)
+        known = self.logs[node_id]
+        inherited = self._leader_logs[stored[-1].leader_epoch][len(known) :] if stored else []
+        full = [*known, *inherited, *[None] * log.log_end_offset][: log.log_end_offset]
+        for entry in stored:
             full[entry.offset] = entry
         self._replace(node_id, full)
 

@@ -60,6 +60,10 @@ class PartitionRegistration:
         """The replicas that cannot read some of their records."""
         return tuple(node_id for node_id, _ in self.marks) if self.marks else ()
 
+    def is_eligible(self, node_id: NodeId) -> bool:
+        """Returns whether a replica is in the ISR or the ELR, so that a clean election can choose it."""
+        return node_id in self.isr or node_id in self.elr
+
     @property
     def intact_elr(self) -> list[NodeId]:
         """The eligible leader replicas that are not marked as damaged."""

@@ -8,6 +8,7 @@ Invariants
   discard committed records.
 - The follower's high watermark is the leader's, capped at the follower's log end offset. It does not move back when a new leader's high
   watermark is still lower, because committed records stay committed.
+- A member of the ISR or the ELR never empties its log to fetch it again, because the controller could elect it meanwhile.
 - The follower deletes records only if the leader has deleted them, if they are an ordinary divergence, or if the leader has shown them
   (`refetch.py`). It keeps all other records that are in its way as a stray log.
 """
@@ -27,7 +28,6 @@ from raftkafka.replication.partition import UNKNOWN_OFFSET, Partition
 from raftkafka.replication.refetch import Refetch, deleted_end_offset_of, has_records, refetch_offset, restart_offset_of
 from raftkafka.replication.replicas import Replicas
 from raftkafka.storage.damage.lost_end import accept_end
-from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import HEADER_SIZE, batches, read_base_offset
 from raftkafka.storage.removal import Disposal, Reason
 
@@ -276,15 +276,19 @@ def _make_room(replicas: Replicas, partition: Partition, records: Buffer) -> boo
             log.truncate_fully_and_start_at(headers[0].base_offset, Reason.RETENTION)
     elif not any(map(has_records, headers)):
         stray = log.new_stray_log("an operator has accepted that the leader lacks these records", replicas.outputs.append)
-        offset = _kept_end_offset(log, lost_from_offset=headers[0].base_offset)
+        offset = _kept_end_offset(replicas, partition, lost_from_offset=headers[0].base_offset)
         _truncate(replicas, partition, offset, reason="accepted-loss", disposal=stray)
         return offset == headers[0].base_offset
     return True
 
 
-def _kept_end_offset(log: PartitionLog, *, lost_from_offset: int) -> int:
+def _kept_end_offset(replicas: Replicas, partition: Partition, *, lost_from_offset: int) -> int:
     """Returns where a log ends if it gives up its last records. It keeps nothing if the cleaner has used those to remove older ones."""
-    return log.log_start_offset if lost_from_offset < log.compacted_keys_end_offset() else lost_from_offset
+    registration = replicas.image.partition(partition.key)
+    is_eligible = registration is not None and registration.is_eligible(replicas.node_id)
+    if is_eligible or lost_from_offset >= partition.log.compacted_keys_end_offset():
+        return lost_from_offset
+    return partition.log.log_start_offset
 
 
 def _has_unverifiable_tail(partition: Partition, leader_log_start_offset: int) -> bool:
@@ -315,9 +319,9 @@ def _truncate_to_divergence(
         leader_epoch=leader_epoch,
         leader_end_offset=leader_end_offset,
     )
-    if offset < log.log_start_offset:  # After an unclean election, the leader has new records at offsets that this log has deleted.
+    if offset < log.deleted_end_offset:  # After an unclean election, the leader has new records at offsets that this log has deleted.
         return _restart_log(replicas, partition, result)
-    offset = _kept_end_offset(log, lost_from_offset=min(offset, log.log_end_offset))
+    offset = _kept_end_offset(replicas, partition, lost_from_offset=min(offset, log.log_end_offset))
     _truncate(replicas, partition, offset, reason="diverged")
     return FetchAction.MOVED
 

@@ -137,8 +137,7 @@ def has_records(header: BatchHeader) -> bool:
 
 def begin_refetch(node_id: NodeId, log: PartitionLog, registration: PartitionRegistration) -> Refetch | None:
     """Returns the repair of a follower, or None if it follows as usual. Call it only where the module's invariant holds."""
-    is_eligible = node_id in registration.isr or node_id in registration.elr
-    if not log.damage.is_damaged or is_eligible or registration.leader in registration.damaged:
+    if not log.damage.is_damaged or registration.is_eligible(node_id) or registration.leader in registration.damaged:
         return None
     return Refetch()
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import pytest
 
+from raftkafka.metadata.records import PartitionChangeRecord
 from raftkafka.protocol.fetch_codec import FetchPartitionResult
 from raftkafka.replication.follower import FetchAction, apply_fetched
 from raftkafka.simulation.components.replication.world import KEY, SETTLE_MS, World
@@ -201,9 +202,25 @@ def test_follower_that_has_compacted_with_diverging_records_fetches_its_whole_lo
     assert world[2].disk.exists("data/events-0.1-stray"), "the records were committed, although the stored high watermark is 0"
 
 
-@pytest.mark.parametrize(("compacted_keys_end_offset", "end_offset"), [(2, 6), (3, 0)])
-def test_follower_that_has_compacted_with_records_of_an_accepted_hole_starts_anew(compacted_keys_end_offset: int, end_offset: int) -> None:
+def test_follower_that_starts_after_the_divergence_keeps_its_offset() -> None:
+    """An operator has removed its oldest segments. It may be in the ELR, so its log must not end below the committed records."""
+    world = World(nodes=2)
+    world.seed(1, (1, "ab"), (3, "cd"))
+    world.seed(2, (1, "xy"), start_offset=3)
+    log = world[2].logs.get(KEY)
+    assert log is not None
+    log.deleted_end_offset = 0
+    world.create_topic(1, 2, isr=(1,), epoch=9)
+    world.advance(SETTLE_MS)
+    assert (log.log_start_offset, world[2].values()) == (2, ["c", "d"])
+
+
+@pytest.mark.parametrize(("compacted_keys_end_offset", "elr", "end_offset"), [(2, (), 6), (3, (), 0), (3, (2,), 6)])
+def test_follower_that_has_compacted_with_records_of_an_accepted_hole_starts_anew_unless_it_is_eligible(
+    compacted_keys_end_offset: int, elr: tuple[int, ...], end_offset: int
+) -> None:
     world = replicate(((1, "abcd"),), ((1, "abcd"),))
+    world.commit_metadata(PartitionChangeRecord(topic_id=KEY.topic_id, partition=KEY.partition, isr=(1,), elr=elr))
     follower = world[2].partition()
     follower.log.note_compacted_keys(compacted_keys_end_offset)
     hole = covering_batches({}, follower.log.epochs, start_offset=2, end_offset=6)

@@ -13,6 +13,7 @@ import pytest
 
 from raftkafka.base.disk import write_new_file
 from raftkafka.base.scheduler import run_to_completion
+from raftkafka.storage import producer_snapshots
 from raftkafka.storage.damage.lost_end import accept_end
 from raftkafka.storage.record_batch import HEADER_SIZE, BatchHeader, ControlType
 from raftkafka.storage.removal import Reason
@@ -90,6 +91,13 @@ class Walk:
         stop(world, rng.choice(STOPS))
         for path, position in places:
             world.disk.overwrite_externally(path, position, bytes(HEADER_SIZE))
+        self.restart()
+
+    def remove_snapshots_of_rolls(self) -> None:
+        """Keeps only the snapshot of a graceful shutdown. A log also has no snapshot at the offset at which it began."""
+        stop(self.world, "stopped")
+        for offset in producer_snapshots.offsets(self.world.disk, DIRECTORY)[:-1]:
+            self.world.disk.remove_externally(f"{DIRECTORY}/{offset:020d}{producer_snapshots.SUFFIX}")
         self.restart()
 
     def restart(self) -> None:
@@ -246,6 +254,8 @@ def run_seed_with_truncation(seed: int) -> None:
     walk = Walk(seed)
     for _ in range(walk.rng.randint(10, 30)):
         walk.write()
+    if seed % 2:
+        walk.remove_snapshots_of_rolls()
     walk.destroy_adjacent_batches()
     walk.rng.choice((walk.stop_and_restart, walk.world.give_up_holes))()
     walk.rng.choice((walk.repair_new_damage, walk.diverge))()

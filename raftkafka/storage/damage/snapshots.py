@@ -34,9 +34,10 @@ class HoleSnapshots:
     _holes: Sequence[Hole]
 
     def writing_at_hole_ends(self) -> Generator[int, None, None]:
-        """Writes the snapshots in steps. It leaves the start of a segment alone, where a roll has written one."""
+        """Writes the snapshots in steps. It leaves those alone that a roll has written at the start of a segment."""
         for hole, following in self._holes_with_markers():
-            if self._segments.at(hole.end_offset).base_offset != hole.end_offset:
+            is_segment_start = self._segments.at(hole.end_offset).base_offset == hole.end_offset
+            if not (is_segment_start and hole.end_offset in producer_snapshots.offsets(self._disk, self._directory)):
                 yield from self._writing(hole.end_offset, hole, following)
 
     def writing_before_truncation(self, offset: int) -> Generator[int, None, None]:

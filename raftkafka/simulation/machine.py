@@ -479,7 +479,13 @@ class SimProcess:
         at_once = machine.rng.random() < 0.5
         error = self._persist(persist) if at_once else None
         delay_us = behaviour.min_sync_us + int(machine.rng.expovariate(1.0) * behaviour.mean_extra_sync_us)
-        delay_us += (FSYNCS_PER_REPLACE * len(persist.writes) + len(persist.syncs)) * machine.fsync_us
+
+        def wait(delay_us: int, fsyncs_left: int) -> None:
+            """Waits for one slow fsync at a time, so that the remaining ones are fast again when a fault has ended."""
+            if fsyncs_left and machine.fsync_us and not self.ended:
+                self._context.heap.after(delay_us + machine.fsync_us, lambda: wait(0, fsyncs_left - 1))
+            else:
+                self._context.heap.after(delay_us, complete)
 
         def complete() -> None:
             if self.ended:
@@ -490,7 +496,7 @@ class SimProcess:
             else:
                 self.deliver(lambda now_ms: self.node.persist_failed(persist.token, outcome, now_ms))
 
-        self._context.heap.after(delay_us, complete)
+        wait(delay_us, FSYNCS_PER_REPLACE * len(persist.writes) + len(persist.syncs))
 
     def _persist(self, persist: Persist) -> DiskError | None:
         fail_persist = self._machine.disk_behaviour.fail_persist

@@ -29,7 +29,7 @@ class Entry(NamedTuple):
 
 
 FullLog = list[Entry | None]
-"""The records by offset. An offset is None if a power failure has moved the log start offset past it."""
+"""The records by offset. An offset is None if a log was opened without it, after a power failure or from a directory that had failed."""
 
 
 def entries_in(*buffers: Buffer) -> list[Entry]:
@@ -69,15 +69,9 @@ class History:
     # Changes of the logs.
 
     def opened(self, node_id: int, log: PartitionLog) -> None:
-        """Adopts the content of a log that was just created or recovered.
-
-        It may be longer than the broker's last one, if a failed directory has returned. It then has the history of its last record.
-        """
-        stored = stored_entries(log)
-        known = self.logs[node_id]
-        inherited = self._leader_logs[stored[-1].leader_epoch][len(known) :] if stored else []
-        full = [*known, *inherited, *[None] * log.log_end_offset][: log.log_end_offset]
-        for entry in stored:
+        """Adopts the content of a log that was just created or recovered."""
+        full = (self.logs[node_id] + [None] * log.log_end_offset)[: log.log_end_offset]
+        for entry in stored_entries(log):
             full[entry.offset] = entry
         self._replace(node_id, full)
 
@@ -135,6 +129,8 @@ class History:
         # A follower also keeps its diverging records if it or the leader has deleted those offsets before its first fetch compares them.
         is_from_before_loss = own is not None and own.leader_epoch < self._first_epoch_after_loss
         is_deleted = entry.offset < max(self.highest_log_start.values(), default=0)
+        if own is None and entry.offset < len(self.logs[node_id]):  # The log was opened without it, so it must be deleted elsewhere too.
+            return is_skipped or any(entry.offset < start for other, start in self.highest_log_start.items() if other != node_id)
         return own == entry or is_skipped or (is_from_before_loss and is_deleted)
 
     def is_committed(self, entry: Entry) -> bool:

@@ -87,7 +87,7 @@ def finish_swaps(disk: Disk, directory: str) -> None:
     replaced = [name for name in disk.list_dir(directory) if name.endswith(REPLACED_SUFFIX)]
     for base_offset in sorted({int(name.split(".")[0]) for name in replaced}):
         _rename_to_final(disk, _stem(directory, base_offset), CLEANED_SUFFIX)
-        _delete_covered(disk, directory, base_offset, _end_of_valid_batches(disk, directory, base_offset))
+        _delete_covered(disk, directory, base_offset, _verified_end_offset(disk, directory, base_offset))
     if replaced:
         # The file may have been lost, and replacing it also syncs the directory: the swap must be durable before its traces are deleted.
         disk.replace_file(f"{directory}/{OFFSET_GAPS_FILE}", b"")
@@ -100,7 +100,7 @@ def finish_swaps(disk: Disk, directory: str) -> None:
         if name.endswith(CLEANED_SUFFIX) or (is_swap and int(name.split(".")[0]) not in swapped):
             disk.delete(f"{directory}/{name}")
     for base_offset in swapped:
-        _delete_covered(disk, directory, base_offset, _next_offset(disk, directory, base_offset))
+        _delete_covered(disk, directory, base_offset, _next_offset(LogSegment(disk, directory, base_offset, SWAP_SUFFIX)))
         _rename_to_final(disk, _stem(directory, base_offset), SWAP_SUFFIX)
 
 
@@ -118,28 +118,29 @@ def _delete_covered(disk: Disk, directory: str, base_offset: int, next_offset: i
             remove_segment(disk, LogSegment(disk, directory, int(stem)), Reason.COMPACTION)
 
 
-def _end_of_valid_batches(disk: Disk, directory: str, base_offset: int) -> int:
-    """Returns the end offset of a swapped-in segment, which retention or a truncation may have deleted or changed before the crash."""
-    segment = LogSegment(disk, directory, base_offset)
-    next_offset = base_offset
-    if disk.exists(segment.log_path):
+def _verified_end_offset(disk: Disk, directory: str, base_offset: int) -> int:
+    """Returns the end offset of a swapped-in segment, or its base offset if nothing proves where it ends.
+
+    Retention or a truncation may have deleted or changed the segment before the crash. It may also be corrupt, which recovery finds.
+    """
+    if not disk.exists(_stem(directory, base_offset) + LOG_SUFFIX):
+        return base_offset
+    try:
+        end_offset = _next_offset(LogSegment(disk, directory, base_offset))
+    except CorruptRecord:
+        return base_offset
+    # No checksum covers a base offset, but the next segment begins where a cleaned one ends.
+    return end_offset if disk.exists(_stem(directory, end_offset) + LOG_SUFFIX) else base_offset
+
+
+def _next_offset(segment: LogSegment) -> int:
+    """Returns the end offset of a segment's file. Raises `CorruptRecord` if the file is incomplete, or its last batch is corrupt."""
+    with contextlib.closing(segment):
         segment.size_bytes = segment.file_size_bytes()
-        with contextlib.suppress(CorruptRecord):  # recovery decides whether this is a torn write or damage
-            for _, header in segment.walk():
-                next_offset = header.next_offset
-        segment.close()
-    return next_offset
-
-
-def _next_offset(disk: Disk, directory: str, base_offset: int) -> int:
-    """Returns the end offset of a `.swap` segment. Raises `CorruptRecord` if the segment is incomplete."""
-    segment = LogSegment(disk, directory, base_offset, SWAP_SUFFIX)
-    segment.size_bytes = segment.file_size_bytes()
-    last = max(segment.walk(), default=None)
-    if last is None:
-        raise CorruptRecord(f"{segment.log_path} is empty")
-    validate(segment.read_batch(*last))
-    segment.close()
+        last = max(segment.walk(), default=None)
+        if last is None:
+            raise CorruptRecord(f"{segment.log_path} is empty")
+        validate(segment.read_batch(*last))
     return last[1].next_offset
 
 

@@ -125,7 +125,7 @@ class DamagedSegments(StartupScan):
             self._before_loss()
         if removed_bytes:
             self._report_truncation(hole.start_offset, removed_bytes=removed_bytes, reason=reason)
-        is_interrupted_write = hole.is_missing and self._expected.knows_end and hole.start_offset == self._expected.bounds.end_offset
+        is_interrupted_write = hole.is_missing and self._expected.may_have_unfinished_write(hole.start_offset)
         truncate_file(
             segment, hole.position, Reason.UNFINISHED_WRITE if is_interrupted_write else self._stray, end_offset=hole.start_offset
         )

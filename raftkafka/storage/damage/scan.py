@@ -69,9 +69,8 @@ class SegmentScanner:
         self._content = SegmentContent(end_offset=self._segment.base_offset, last_epoch=self._epoch)
         self._max_timestamp_offset = self._segment.base_offset
 
-    def scanning(self) -> Generator[int, None, SegmentContent]:
-        """Scans the segment in steps. Raises `DiskError`."""
-        position = 0
+    def scanning(self, position: int = 0) -> Generator[int, None, SegmentContent]:
+        """Scans the segment from this position on, in steps. Raises `DiskError`."""
         while position < self._segment.size_bytes:
             header = self._intact_batch(position)
             if header is None:

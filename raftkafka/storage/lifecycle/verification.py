@@ -143,6 +143,7 @@ class LogVerification:
             knows_start=recorded is not None or bounds.start_offset < bounds.end_offset,
             knows_end=bounds is recorded,
             may_be_torn=may_have_lost_power and knows_durable_data,
+            was_closed=directory.clean,
             needs_scan=has_lost_rows or any(row.state in _SCAN_STATES for row in self._previous_rows(key)),
         )
 

@@ -34,6 +34,12 @@ class Expectation:
     """Whether a power failure may have damaged the data above the recovery point."""
     needs_scan: bool = False
     """Whether the previous process knew of damage or could not record its logs, or the files were copied while it ran."""
+    was_closed: bool = False
+    """Whether the previous process shut down gracefully."""
+
+    def may_have_unfinished_write(self, offset: int) -> bool:
+        """Returns whether the previous process may have exited while it appended a batch at this offset."""
+        return self.knows_end and not self.was_closed and offset == self.bounds.end_offset
 
     def with_epochs_from(self, start_offset: int, *, has_predecessor: bool) -> Expectation:
         """Returns this expectation, corrected by the offset at which the log's leader epoch checkpoint begins.

@@ -18,11 +18,13 @@ distinguishes a crash from corruption by the position of the damage.
 from __future__ import annotations
 
 from collections.abc import Generator
+from contextlib import closing
 from itertools import pairwise
 
 import attrs
 
 from raftkafka.base.errors import CorruptRecord
+from raftkafka.storage.damage.scan import SegmentScanner
 from raftkafka.storage.record_batch import HEADER_SIZE, NO_EPOCH, check_header, read_header
 from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
 from raftkafka.storage.recovery.checkpoint import RecoveryCheckpoint
@@ -70,7 +72,7 @@ class CrashRecovery(StartupScan):
             found = yield from self._scan(segment, index_interval_bytes=self._index_interval_bytes, resume=resume)
             disposal: Disposal = Reason.UNFINISHED_WRITE
             if found.problem is not None:
-                disposal = self._handle_invalid_data(segment, found, is_last=index == len(segments) - 1)
+                disposal = yield from self._handling_invalid_data(segment, found, is_last=index == len(segments) - 1)
             size_bytes = segment.file_size_bytes()
             truncate_file(segment, found.end, disposal, end_offset=found.next_offset)
             index += 1
@@ -116,17 +118,34 @@ class CrashRecovery(StartupScan):
         recovery_checkpoint.remove(self._disk, self._directory)
         return first
 
-    def _handle_invalid_data(self, segment: LogSegment, found: SegmentScan, *, is_last: bool) -> Disposal:
+    def _handling_invalid_data(self, segment: LogSegment, found: SegmentScan, *, is_last: bool) -> Generator[int, None, Disposal]:
         """Reports invalid data that the crash explains, and returns how to truncate it. Raises for any other invalid data."""
         truncated_bytes = segment.file_size_bytes() - found.end
         is_unfinished = is_last and _is_unfinished(segment.read_bytes(found.end, HEADER_SIZE), truncated_bytes)
-        is_interrupted_write = is_unfinished and self._expected.knows_end and found.next_offset == self._expected.bounds.end_offset
+        is_interrupted_write = is_unfinished and self._expected.may_have_unfinished_write(found.next_offset)
         if found.next_offset < self._recovery_point or not (self._expected.may_be_torn or is_interrupted_write):
             raise CorruptRecord(f"{segment.log_path} is corrupt at position {found.end}, from offset {found.next_offset}: {found.problem}")
         if not is_unfinished:
             self._before_loss()
         self._report_truncation(found.next_offset, removed_bytes=truncated_bytes, reason=found.problem)
-        return Reason.UNFINISHED_WRITE if is_unfinished else self._stray
+        if not is_unfinished or (yield from self._has_later_batch(segment, found.end)):
+            return self._stray
+        return Reason.UNFINISHED_WRITE
+
+    def _has_later_batch(self, segment: LogSegment, position: int) -> Generator[int, None, bool]:
+        """Returns whether a file has an intact batch after this position. A corrupt length makes a batch look unfinished too."""
+        with closing(LogSegment(self._disk, self._directory, segment.base_offset)) as whole:
+            whole.size_bytes = whole.file_size_bytes()
+            scanner = SegmentScanner(
+                segment=whole,
+                may_have_gaps=True,
+                index_interval_bytes=self._index_interval_bytes,
+                epoch=NO_EPOCH,
+                following=None,
+                is_open_ended=True,
+            )
+            content = yield from scanner.scanning(position)
+        return content.end_position > position
 
     def _reaches_beyond(self, segment: LogSegment, following: LogSegment) -> Generator[int, None, bool]:
         """Returns whether a segment extends past the base offset of the next one.

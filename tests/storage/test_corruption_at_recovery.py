@@ -1,0 +1,75 @@
+"""A startup deletes what a crash has left unfinished. No corrupt header may make it delete intact batches too."""
+
+from __future__ import annotations
+
+from itertools import count
+
+import pytest
+
+from raftkafka.base.disk import write_new_file
+from raftkafka.simulation.disk import KilledMidStep, SimDisk
+from raftkafka.storage.cleaner import swap
+from raftkafka.storage.record_batch import HEADER_SIZE, batches
+from tests.storage.log_world import DIRECTORY, LogWorld, replicated
+from tests.storage.test_holes import ONE_SEGMENT, STOPS, VALUES, filled, stop
+
+
+def stored_bytes(disk: SimDisk) -> bytes:
+    """Returns the content of all segments, including those of stray logs."""
+    directories = [f"data/{name}" for name in disk.list_dir("data") if name.startswith("events-0")]
+    return b"".join(disk.read_file(path) for each in directories for path in disk.files_in(each) if path.endswith(".log"))
+
+
+def flip_bit(disk: SimDisk, path: str, position: int) -> None:
+    disk.overwrite_externally(path, position, bytes([disk.read_file(path)[position] ^ 1]))
+
+
+@pytest.mark.parametrize("how", [*STOPS, "rebooted"])
+def test_restored_segment_with_a_corrupt_first_header_is_no_unfinished_write(how: str) -> None:
+    restored = [replicated(offset, 0, value) for offset, value in enumerate(VALUES[:4])]
+    path = f"{DIRECTORY}/{0:020d}.log"
+    for position in range(HEADER_SIZE):
+        world = LogWorld(ONE_SEGMENT)
+        world.flush()
+        stop(world, how)
+        write_new_file(world.disk, path, b"".join(restored))
+        flip_bit(world.disk, path, position)
+        if how == "rebooted":
+            world.reboot()
+        else:
+            world.restart()
+        assert all(batch in stored_bytes(world.disk) for batch in restored[1:]), position
+        if how == "stopped":
+            assert world.values(1) == VALUES[1:4], position
+
+
+def interrupted_swap(change_count: int) -> tuple[LogWorld, str] | None:
+    """Kills a broker that replaces its first two segments with a copy. Returns the path of that copy, or None if the swap has ended."""
+    world = filled()
+    world.flush()
+    old = [world.log.segments[0], world.log.segments[1]]
+    path = old[0].log_path
+    cleaned = swap.new_cleaned_segment(world.disk, DIRECTORY, 0)
+    write_new_file(world.disk, cleaned.log_path, b"".join(world.disk.read_file(segment.log_path) for segment in old))
+    swap.finish_cleaned_segment(cleaned)
+    world.disk.changes_before_kill = change_count
+    try:
+        world.log.swap_in(old)
+    except KilledMidStep:
+        world.disk.changes_before_kill = None
+        return world, cleaned.log_path if world.disk.exists(cleaned.log_path) else path
+    return None
+
+
+@pytest.mark.slow
+def test_corrupt_last_header_of_a_cleaned_segment_covers_no_later_segment() -> None:
+    for change_count in count():
+        for header_position in range(HEADER_SIZE):
+            if (interrupted := interrupted_swap(change_count)) is None:
+                assert change_count > 4
+                return
+            world, path = interrupted
+            batch_position, header = max(batches(world.disk.read_file(path)))
+            flip_bit(world.disk, path, batch_position + header_position)
+            world.restart()
+            assert world.values(header.next_offset) == VALUES[header.next_offset :], (change_count, header_position)

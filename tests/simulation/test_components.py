@@ -89,6 +89,10 @@ def test_shutdown_makes_a_snapshot_at_the_recovery_point_durable() -> None:
     SEARCHES["log"].run(636809078, NO_RULES)
 
 
+def test_segment_that_a_recovery_has_set_aside_does_not_return_after_another_power_failure() -> None:
+    SEARCHES["log"].run(679083890, NO_RULES)
+
+
 def test_moved_log_without_records_survives_a_power_failure() -> None:
     SEARCHES["log"].run(300103563, NO_RULES)
 

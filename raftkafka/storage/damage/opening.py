@@ -20,7 +20,7 @@ from raftkafka.storage.leader_epochs import LeaderEpochCache
 from raftkafka.storage.record_batch import NO_EPOCH
 from raftkafka.storage.recovery.producer_replay import BATCHES_PER_STEP, WALK_US
 from raftkafka.storage.recovery.startup_scan import StartupScan
-from raftkafka.storage.removal import Reason, remove_segment, truncate_file
+from raftkafka.storage.removal import Reason, truncate_file
 from raftkafka.storage.segment import LogSegment
 
 
@@ -50,7 +50,7 @@ class DamagedSegments(StartupScan):
                 self.segments.append(segment)  # The log had an empty active segment, which still shows where it ends.
                 segment.reindex([], [], end_offset=segment.base_offset)  # A power failure may have kept the entries of lost batches.
             else:  # The file would hide the records of its predecessor from its name on.
-                remove_segment(self._disk, segment, self._stray)
+                self._set_aside(segment)
         yield from self._loading_sealed()
         if self._expected.may_be_torn:
             yield from self._truncating_torn_end()
@@ -71,7 +71,7 @@ class DamagedSegments(StartupScan):
             self._remove_from(segment, hole, reason="no intact batch follows")
             if content.end_position or len(self.segments) == 1:
                 return
-            remove_segment(self._disk, self.segments.pop(), self._stray)
+            self._set_aside(self.segments.pop())
 
     def _finding_epoch_before_last(self) -> Generator[int, None, int]:
         """Returns the epoch before the last segment if its first batch contradicts the checkpoint file, and otherwise `NO_EPOCH`."""

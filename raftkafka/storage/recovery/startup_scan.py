@@ -43,5 +43,10 @@ class StartupScan:
         """Moves the segments from `index` on to the stray log, newest first."""
         for segment in reversed(self.segments[index:]):
             self._observe(observed("log-segment-dropped", directory=self._directory, base_offset=segment.base_offset))
-            remove_segment(self._disk, segment, self._stray)
+            self._set_aside(segment)
         del self.segments[index:]
+
+    def _set_aside(self, segment: LogSegment) -> None:
+        """Durably moves a segment to the stray log. A power failure could otherwise bring back only this one, and start the log there."""
+        remove_segment(self._disk, segment, self._stray)
+        self._disk.fsync(segment.log_path)

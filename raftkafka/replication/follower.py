@@ -322,6 +322,8 @@ def _truncate_to_divergence(
     if offset < log.deleted_end_offset:  # After an unclean election, the leader has new records at offsets that this log has deleted.
         return _restart_log(replicas, partition, result)
     offset = _kept_end_offset(replicas, partition, lost_from_offset=min(offset, log.log_end_offset))
+    if offset > log.log_start_offset:
+        log.verify_batch(offset)  # A corrupt header can make an earlier batch seem to have this offset.
     _truncate(replicas, partition, offset, reason="diverged")
     return FetchAction.MOVED
 

@@ -241,11 +241,11 @@ class LogSegment:
             validate(self._read(position, end_position - position))
 
     def verify_batch(self, offset: int, epochs: LeaderEpochCache, *, may_have_gaps: bool) -> None:
-        """Raises `CorruptRecord` unless the batch that a read at `offset` returns first is intact, and has that offset and its epoch.
+        """Raises `CorruptRecord` unless the batch to which the headers lead for `offset` is intact, and has that offset and its epoch.
 
         It verifies the next batch too, because a follower rejects a batch that the next one contradicts.
         """
-        first_position, _ = self._locate(offset)
+        first_position, _ = self.find(offset)
         if first_position < self.size_bytes:
             self._header_at(first_position)  # Raises if the file ends within that header.
         for position, header in islice(self._headers(first_position), 2):

@@ -5,8 +5,11 @@ A log is written as epochs with one letter per record: `(1, "ab"), (3, "c")` mea
 
 from __future__ import annotations
 
+import contextlib
+
 import pytest
 
+from raftkafka.base.errors import ApiError
 from raftkafka.metadata.records import PartitionChangeRecord
 from raftkafka.protocol.fetch_codec import FetchPartitionResult
 from raftkafka.replication.follower import FetchAction, apply_fetched
@@ -200,6 +203,23 @@ def test_follower_that_has_compacted_with_diverging_records_fetches_its_whole_lo
     world.advance(SETTLE_MS)
     assert world[2].values() == ["a", "b", "c"]
     assert world[2].disk.exists("data/events-0.1-stray"), "the records were committed, although the stored high watermark is 0"
+
+
+@pytest.mark.parametrize("knows_positions", [True, False])
+@pytest.mark.parametrize("header_position", [4, 6, 7, 11, 24, 26])
+def test_corrupt_header_does_not_make_a_divergence_remove_committed_records(header_position: int, knows_positions: bool) -> None:
+    """The corrupt batch seems to contain the diverging offset, or to follow it. The leader may not be able to send the next batch again."""
+    world = replicate(((1, "abcdefgh"),), ((1, "abcdefgh"),))
+    follower = world[2].partition()
+    segment = follower.log.segments.active
+    position = segment.find(1)[0] + header_position
+    world[2].disk.overwrite_externally(segment.log_path, position, bytes([world[2].disk.read_file(segment.log_path)[position] ^ 4]))
+    if not knows_positions:
+        segment._forget_boundaries()
+    result = FetchPartitionResult(None, KEY.topic_id, KEY.partition, high_watermark=3, log_start_offset=0, diverging_epoch=(1, 3))
+    with contextlib.suppress(ApiError):
+        apply_fetched(world[2].manager._replicas, follower, result)
+    assert follower.log.log_end_offset == 3 or (follower.log.log_end_offset == 8 and follower.log.damage.needs_examination)
 
 
 def test_follower_that_starts_after_the_divergence_keeps_its_offset() -> None:

@@ -643,6 +643,7 @@ class LogManager:
             partition=found.place.partition,
             topic_id=found.topic_id,
             config=self._default_config,
+            log_start_offset=found.directory.log_start_offsets.get(found.place, 0),
         )
         log.offline_reason = str(error)
         self._emit(_offline_event(log, f"{type(error).__name__}: {error}"))

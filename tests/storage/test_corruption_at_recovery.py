@@ -7,11 +7,13 @@ from itertools import count
 import pytest
 
 from raftkafka.base.disk import write_new_file
+from raftkafka.base.failures import Failures
 from raftkafka.simulation.disk import KilledMidStep, SimDisk
 from raftkafka.storage.cleaner import swap
+from raftkafka.storage.damage.replay import Replay
 from raftkafka.storage.record_batch import HEADER_SIZE, batches
-from tests.storage.log_world import DIRECTORY, LogWorld, replicated
-from tests.storage.test_holes import ONE_SEGMENT, STOPS, VALUES, filled, stop
+from tests.storage.log_world import DIRECTORY, KEY, LogWorld, replicated
+from tests.storage.test_holes import ONE_SEGMENT, STOPS, VALUES, filled, place_of, stop
 
 
 def stored_bytes(disk: SimDisk) -> bytes:
@@ -73,3 +75,33 @@ def test_corrupt_last_header_of_a_cleaned_segment_covers_no_later_segment() -> N
             flip_bit(world.disk, path, batch_position + header_position)
             world.restart()
             assert world.values(header.next_offset) == VALUES[header.next_offset :], (change_count, header_position)
+
+
+@pytest.mark.parametrize("failure", ["full disk", "bug"])
+def test_log_that_fails_to_open_keeps_its_checkpointed_offsets(failure: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    world = filled()
+    world.log.advance_log_start(2)
+    world.flush()
+    path, position = place_of(world, 5)
+    stop(world, "stopped")
+    flip_bit(world.disk, path, position + HEADER_SIZE)
+    world.restart()
+    world.log.damage.suspect("a read has found a corrupt batch")
+    assert world.give_up_holes() == [(5, 6)]
+    stop(world, "stopped")
+
+    with monkeypatch.context() as patch:
+        if failure == "bug":
+            patch.setattr(Replay, "replaying", None)
+            patch.setattr(Failures, "contain", lambda *_, **__: None)
+        else:
+            world.disk.capacity_bytes = 0
+        world.restart()
+    assert world.log.offline_reason is not None
+    world.disk.capacity_bytes = None
+    world.manager.checkpoint({KEY: world.log.log_end_offset})
+    world.process_pending()
+
+    world.reboot()
+    assert world.values() == VALUES[2:5] + VALUES[6:]
+    assert world.manager.checkpointed_high_watermark(KEY) == len(VALUES)

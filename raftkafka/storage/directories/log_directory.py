@@ -135,8 +135,14 @@ class LogDirectory:
             offsets.pop(place, None)
 
     def note(self, log: PartitionLog, high_watermark: int) -> None:
-        """Records a log's current offsets for the next checkpoints. It is cheap if nothing has changed."""
+        """Records a log's current offsets for the next checkpoints. It is cheap if nothing has changed.
+
+        A log that has failed to open keeps the offsets that were loaded.
+        """
         recovery_point = min(log.recovery_point, high_watermark)
+        if not log.knows_files:  # A later start could otherwise take a durable hole for a torn write, and end the log there.
+            place = TopicPartition(log.topic, log.partition)
+            recovery_point, high_watermark = self.recovery_points.get(place, 0), self.high_watermarks.get(place, 0)
         offsets = (recovery_point, high_watermark, log.deleted_end_offset, log.clean_end_offset)
         before = self._noted.get(log)
         if before == offsets:

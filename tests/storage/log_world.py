@@ -124,6 +124,9 @@ class LogWorld:
     def restart(self) -> None:
         """Kills the process and restarts on the same disk."""
         self.disk.kill()
+        self.start()
+
+    def start(self) -> None:
         self.manager = self._new_manager()
         self.log = self.manager.create(KEY, "events", self.config, 0)
 

@@ -105,3 +105,19 @@ def test_log_that_fails_to_open_keeps_its_checkpointed_offsets(failure: str, mon
     world.reboot()
     assert world.values() == VALUES[2:5] + VALUES[6:]
     assert world.manager.checkpointed_high_watermark(KEY) == len(VALUES)
+
+
+def test_accepted_loss_survives_a_power_failure_that_undoes_log_bounds() -> None:
+    world = filled()
+    world.flush()
+    path, position = place_of(world, 3)
+    stop(world, "stopped")
+    flip_bit(world.disk, path, position + HEADER_SIZE)
+    world.restart()
+    former_bounds = world.disk.read_file("data/log-bounds")
+    world.log.damage.suspect("a read has found a corrupt batch")
+    assert world.give_up_holes() == [(3, 4)]
+    world.disk.kill()
+    world.disk.replace_file("data/log-bounds", former_bounds)
+    world.reboot()
+    assert world.values() == VALUES[:3] + VALUES[4:]

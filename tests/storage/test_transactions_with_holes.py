@@ -11,7 +11,6 @@ from collections.abc import Callable
 import attrs
 import pytest
 
-from raftkafka.base.disk import write_new_file
 from raftkafka.base.scheduler import run_to_completion
 from raftkafka.storage import producer_snapshots
 from raftkafka.storage.damage.lost_end import accept_end
@@ -71,7 +70,7 @@ class Walk:
         rng, world = self.rng, self.world
         headers = rng.sample(world.headers(), rng.randint(1, 4))
         places = [place_of(world, header.base_offset) for header in headers]
-        stop(world, rng.choice((*STOPS, "killed")))
+        self.stop(rng.choice((*STOPS, "killed")))
         for header, (path, position) in zip(headers, places, strict=True):
             byte = rng.choice((rng.choice(LAST_BYTES_OF_FIELDS), rng.randrange(header.size_bytes)))
             if len(headers) > 1:  # A wrong base offset can go unnoticed next to another corrupt batch (docs/internals/storage.md).
@@ -88,25 +87,31 @@ class Walk:
         self.batches = {offset: bytes(world.log.read(offset, max_bytes=1).records[0]) for offset in offsets}
         runs = [offsets[first : first + rng.randint(1, 3)] for first in rng.sample(range(len(offsets)), rng.choice((1, 1, 2)))]
         places = [place_of(world, offset) for run in runs for offset in run]
-        stop(world, rng.choice(STOPS))
+        self.stop(rng.choice(STOPS))
         for path, position in places:
             world.disk.overwrite_externally(path, position, bytes(HEADER_SIZE))
         self.restart()
 
     def remove_snapshots_of_rolls(self) -> None:
         """Keeps only the snapshot of a graceful shutdown. A log also has no snapshot at the offset at which it began."""
-        stop(self.world, "stopped")
+        self.stop("stopped")
         for offset in producer_snapshots.offsets(self.world.disk, DIRECTORY)[:-1]:
             self.world.disk.remove_externally(f"{DIRECTORY}/{offset:020d}{producer_snapshots.SUFFIX}")
         self.restart()
 
+    def stop(self, how: str) -> None:
+        stop(self.world, how)
+
     def restart(self) -> None:
         self.world.restart()
+        self.examine()
+
+    def examine(self) -> None:
         self.world.log.damage.suspect("a read has found a corrupt batch")
         run_to_completion(self.world.manager.examining(self.world.log))
 
     def stop_and_restart(self) -> None:
-        stop(self.world, self.rng.choice(STOPS))
+        self.stop(self.rng.choice(STOPS))
         self.restart()
 
     def delete_records(self) -> None:
@@ -124,7 +129,7 @@ class Walk:
         segment = world.log.segments.at(offset)
         path, position = place_of(world, offset)
         right_before = self.right_outcomes()
-        stop(world, rng.choice(STOPS))
+        self.stop(rng.choice(STOPS))
         if segment.base_offset > start_offset and rng.random() < 0.7:
             offset = segment.base_offset
             for each in world.disk.files_in(DIRECTORY):
@@ -146,14 +151,14 @@ class Walk:
             return
         path, position = place_of(world, rng.choice(offsets))
         right_before, sequences_before = self.right_outcomes(), self.right_sequences()
-        stop(world, rng.choice(STOPS))
+        self.stop(rng.choice(STOPS))
         content = world.disk.read_file(path)
         world.disk.overwrite_externally(path, position, bytes(HEADER_SIZE))
         self.restart()
         if world.log.damage.expected_end_offset:  # The log has lost its end, and with it the snapshots that know its last holes.
             return
-        stop(world, rng.choice(STOPS))
-        write_new_file(world.disk, path, content)
+        self.stop(rng.choice(STOPS))
+        world.disk.replace_file(path, content)
         self.restart()
         assert self.right_outcomes() >= right_before
         assert self.right_sequences() >= sequences_before
@@ -207,7 +212,8 @@ class Walk:
 
     def right_sequences(self) -> set[int]:
         """Returns the producers whose next sequence number the log knows."""
-        return {each.producer_id for each in self.world.log.producers.entries if each.last_sequence + 1 == self.sequences[each.producer_id]}
+        entries = self.world.log.producers.entries
+        return {each.producer_id for each in entries if each.last_sequence + 1 == self.sequences.get(each.producer_id)}
 
     def served_header(self, written: BatchHeader) -> BatchHeader | None:
         """Returns the header with which a consumer gets a batch, or None if it does not get that batch."""

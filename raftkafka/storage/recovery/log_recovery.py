@@ -27,7 +27,7 @@ from raftkafka.storage.checkpoints import LEADER_EPOCH_FILE, PARTITION_METADATA_
 from raftkafka.storage.cleaner.swap import CLEANED_SUFFIX, REPLACED_SUFFIX, SWAP_SUFFIX, finish_swaps
 from raftkafka.storage.damage.opening import DamagedSegments
 from raftkafka.storage.damage.replay import Replay
-from raftkafka.storage.damage.state import RESTORED_FILE
+from raftkafka.storage.damage.state import ACCEPTED_LOSS_FILE, RESTORED_FILE
 from raftkafka.storage.index import AbortedTransaction, decode_aborted, encode_aborted
 from raftkafka.storage.leader_epochs import LeaderEpochCache
 from raftkafka.storage.partition_log import PartitionLog
@@ -144,6 +144,7 @@ class _Opening:
     _deleted_end_offset: int = attrs.field(init=False, default=0)
     """The same offset, if this broker had deleted all records before it."""
     _is_restored: bool = attrs.field(init=False, default=False)
+    _has_accepted_loss: bool = attrs.field(init=False, default=False)
     _has_removed_segments: bool = attrs.field(init=False, default=False)
 
     def find_files(self) -> None:
@@ -172,6 +173,7 @@ class _Opening:
             producer_snapshots.delete_after(disk, directory, self.log_start_offset)  # New records will get the same offsets.
             recovery_checkpoint.remove(disk, directory)
         self._is_restored = RESTORED_FILE in names
+        self._has_accepted_loss = ACCEPTED_LOSS_FILE in names
         self._handle_old_segments()
         self._epochs = _read_epochs(disk, directory) if LEADER_EPOCH_FILE in names else None
         if self._epochs and self._segments and not self.expected.knows_end:
@@ -215,6 +217,8 @@ class _Opening:
         disk, segments, epochs = self.disk, self._segments, self._epochs
         if self.expected.needs_scan:
             raise CorruptRecord("the previous process had found damage, could not record its logs, or ran while its files were copied")
+        if self._has_accepted_loss:  # A power failure can undo the note in `log-bounds`, and only a scan loads the consent.
+            raise CorruptRecord("an operator has accepted holes in the log")
         if self._former_start_offset:
             raise CorruptRecord(f"the segments before offset {self._former_start_offset} are back")
         scanned: CrashRecovery | None = None
@@ -222,7 +226,8 @@ class _Opening:
         if clean and segments:
             clean = (yield from _load_clean(segments)) and (epochs is not None or _is_empty(segments))
         if not clean and segments:
-            self._begin_scan()
+            durable_base_offsets = [segment.base_offset for segment in segments if segment.base_offset <= self.recovery_point]
+            self._begin_scan(start_offset=0 if epochs is None else max(durable_base_offsets, default=0))
             scanned = CrashRecovery(
                 segments=segments,
                 disk=disk,
@@ -253,7 +258,7 @@ class _Opening:
 
     def opening_damaged(self, *, clean: bool) -> Generator[int, None, PartitionLog]:
         """Opens a log with all its intact batches."""
-        self._begin_scan()
+        self._begin_scan(start_offset=0)
         self.close_files()
         stored_end_offset = self.expected.bounds.end_offset if clean else self.recovery_point
         # A file that lacks the last epoch may be from a backup, and then the checkpointed offsets say nothing about it.
@@ -293,11 +298,15 @@ class _Opening:
             log.truncate_fully_and_start_at(log.log_start_offset, Reason.RETENTION)
         return log
 
-    def _begin_scan(self) -> None:
+    def _begin_scan(self, *, start_offset: int) -> None:
+        """Saves the entries of the transaction indexes before a scan from this offset. Those that were durable must stay so."""
         self.before_scan()
-        if self._aborts and not self._has_saved_aborts:
-            write_new_file(self.disk, f"{self.directory}/{SAVED_ABORTS_FILE}", encode_aborted(self._aborts))
-            self._has_saved_aborts = True
+        path = f"{self.directory}/{SAVED_ABORTS_FILE}"
+        if any(start_offset <= entry.last_offset < self.recovery_point for entry in self._aborts):
+            self.disk.replace_file(path, encode_aborted(dict.fromkeys(self._aborts)))
+        elif self._aborts and not self._has_saved_aborts:
+            write_new_file(self.disk, path, encode_aborted(self._aborts))
+        self._has_saved_aborts = bool(self._aborts)
 
     def _known_aborts(self, log: PartitionLog, *, clean: bool) -> list[AbortedTransaction]:
         """Returns the entries of the transaction indexes for the offsets that the log had. Later ones may be from a truncated history."""

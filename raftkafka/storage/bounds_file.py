@@ -36,6 +36,8 @@ BOUNDS_FILE = "log-bounds"
 _UNFINISHED_SUFFIX = ".new"
 UNFINISHED_BOUNDS_FILE = BOUNDS_FILE + _UNFINISHED_SUFFIX
 """The file while it is being written. If it exists alone, the previous process could not record its bounds."""
+OUTDATED_BOUNDS_FILE = BOUNDS_FILE + ".outdated"
+"""The file after a process has failed to replace or extend it. It says where the logs ended at that moment."""
 FORMAT = int.from_bytes(b"bounds\x00\x05")
 MIN_ROWS = 16
 UNKNOWN_OFFSET = 1 << 63

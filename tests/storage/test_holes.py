@@ -301,7 +301,7 @@ def test_power_failure_does_not_bring_back_restored_records_that_were_deleted_ag
 
 
 def test_missing_transaction_index_is_noticed_after_a_start_with_a_full_disk() -> None:
-    """The failure of a disk also withdraws the running marker, so the next process cannot tell this exit from a power failure."""
+    """Earlier releases left only the unfinished file, so the next process cannot tell this exit from a power failure."""
     world = LogWorld(ONE_SEGMENT)
     write_transaction(world, b"aborted", ControlType.ABORT, sequence=0)
     index_path = world.log.segments.active.transaction_index.path

@@ -29,7 +29,8 @@ class InterruptedWalk(Walk):
         self.former_files: dict[str, bytes] = {}
 
     def stop(self, how: str) -> None:
-        self.world.flush()
+        if self.interruption == "power failure" or self.rng.random() < 0.5:
+            self.world.flush()
         super().stop(how)
 
     def damage_segment(self) -> None:
@@ -59,7 +60,7 @@ class InterruptedWalk(Walk):
         had_lost_end = self.world.log.damage.expected_end_offset > 0
         interrupted = list(self.interrupted_copies())
         super().restart()
-        if self.needs_current_bounds(had_lost_end=had_lost_end) and self.interruption != "kill":
+        if self.is_beyond_promise(had_lost_end=had_lost_end):
             return
         expected = self.knowledge()
         for step, other in enumerate(interrupted):
@@ -67,11 +68,12 @@ class InterruptedWalk(Walk):
             lost = expected - other.knowledge()
             assert not lost, f"after an interruption at step {step}: {other.world.observed}"
 
-    def needs_current_bounds(self, *, had_lost_end: bool) -> bool:
-        """Returns whether only `log-bounds` says which files the log had. The other interruptions lose it (docs/internals/storage.md)."""
+    def is_beyond_promise(self, *, had_lost_end: bool) -> bool:
+        """Returns whether the interruption loses the only record of which files the log had (docs/internals/storage.md)."""
         log = self.world.log
-        has_checkpointed_lost_end = had_lost_end or (log.damage.expected_end_offset > 0 and self.interruption == "full disk")
-        return has_checkpointed_lost_end or log.damage.is_restored or not log.size_bytes
+        if self.interruption == "power failure":
+            return had_lost_end or log.damage.is_restored or not log.size_bytes
+        return self.interruption == "full disk" and log.damage.is_restored
 
     def interrupted_copies(self) -> Iterator[InterruptedWalk]:
         """Yields copies of this walk whose broker has been interrupted in its start, each one step later."""
@@ -104,6 +106,8 @@ class InterruptedWalk(Walk):
         facts = {("outcome", offset) for offset in self.right_outcomes()}
         facts |= {("sequence of producer", producer_id) for producer_id in self.right_sequences()}
         facts |= {("deleted", offset) for offset in range(log.deleted_end_offset)}
+        if log.damage.expected_end_offset:
+            facts.add(("lost end", log.damage.expected_end_offset))
         for offset in range(log.log_start_offset, log.log_end_offset):
             hole = log.damage.hole_at(offset)
             facts.add(("readable" if hole is None else "accepted" if log.damage.is_accepted(hole) else "in a hole", offset))

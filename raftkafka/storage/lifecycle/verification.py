@@ -9,7 +9,8 @@ leader would drop them together with all later ones, whereas this replica would 
 | --- | --- |
 | left a current `log-bounds` file | its recorded bounds |
 | shut down gracefully without that file, as releases up to 0.4.0 do | its checkpointed high watermark; without that, nothing proves it |
-| was killed without that file, or could not write it | nothing proves the log complete |
+| was killed without that file | nothing proves the log complete |
+| could not write that file | the end that was last recorded during this boot; nothing proves the log complete |
 | ended with a reboot | its checkpointed recovery point; the broker has left every ISR and ELR anyway |
 | was running when its files were copied | only its start, because the files are from different moments; the controller trusts no copy |
 
@@ -30,6 +31,7 @@ from raftkafka.base.ids import NO_DIRECTORY_ID, DirectoryId, PartitionKey, Topic
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.storage.bounds_file import (
     BOUNDS_FILE,
+    OUTDATED_BOUNDS_FILE,
     UNFINISHED_BOUNDS_FILE,
     UNKNOWN_OFFSET,
     BoundsFile,
@@ -74,6 +76,8 @@ class LogVerification:
     """Whether the files were copied while their process ran."""
     _previous: dict[LogDirectory, RecordedLogs] = attrs.field(factory=dict)
     _unrecorded: set[LogDirectory] = attrs.field(factory=set)
+    _outdated: dict[LogDirectory, RecordedLogs] = attrs.field(factory=dict)
+    """The files that an earlier process of this boot could not keep up to date."""
     _missing_rows: dict[LogDirectory, dict[PartitionKey, RecordedLog]] = attrs.field(factory=dict)
     """The rows of the logs that were missing at startup."""
     _files: dict[LogDirectory, BoundsFile] = attrs.field(factory=dict)
@@ -86,8 +90,11 @@ class LogVerification:
         previous = read_bounds(self._disk, directory.file(BOUNDS_FILE)) if self._is_enabled else None
         if previous is not None:
             self._previous[directory] = previous
-        elif self._disk.exists(directory.file(UNFINISHED_BOUNDS_FILE)):
+        elif any(self._disk.exists(directory.file(name)) for name in (UNFINISHED_BOUNDS_FILE, OUTDATED_BOUNDS_FILE)):
             self._unrecorded.add(directory)
+            outdated = read_bounds(self._disk, directory.file(OUTDATED_BOUNDS_FILE))
+            if outdated is not None and outdated.is_from_this_boot:
+                self._outdated[directory] = outdated
 
     def was_open(self, directory: LogDirectory, key: PartitionKey) -> bool:
         """Returns whether the previous process had the log of a partition in this directory."""
@@ -127,14 +134,16 @@ class LogVerification:
         elif recorded is None:
             end_offset = (directory.high_watermarks if directory.clean else directory.recovery_points).get(place, 0)
             last_epoch = max((row.bounds.last_epoch for row in self._previous_rows(key)), default=0)
-            bounds = LogBounds(directory.log_start_offsets.get(place, 0), end_offset, last_epoch=last_epoch)
+            known_end = max(LogBounds(end_offset=end_offset, last_epoch=last_epoch), self._outdated_end(key))
+            bounds = known_end._replace(min_start_offset=directory.log_start_offsets.get(place, 0))
         else:
             former = self._moved_by_operator_from(directory, key, place)
             if former is not None:  # The oldest file still tells which segments the operator has added.
                 recorded = recorded._replace(first_file_offset=self._previous[former].logs[key].bounds.first_file_offset)
             bounds = recorded
         has_lost_rows = self.is_live_copy or directory in self._unrecorded
-        may_have_lost_power = not (directory.clean or self.was_killed or self._current(directory) is not None)
+        has_run_in_this_boot = self.was_killed or self._current(directory) is not None or directory in self._outdated
+        may_have_lost_power = not (directory.clean or has_run_in_this_boot)
         # No power failure corrupts a checkpoint. Without it, any invalid data may have been durable, so it counts as damage.
         knows_durable_data = RECOVERY_POINT_FILE not in directory.corrupt_checkpoints
         return Expectation(
@@ -176,6 +185,7 @@ class LogVerification:
             self._missing_rows[directory] = {key: self._missing_row(directory, key) for key in self.incomplete if key not in self._logs}
             try:
                 file = BoundsFile(self._disk, directory.file(BOUNDS_FILE), self._rows_of(directory), lists_all_logs=self._lists_all_logs)
+                self._disk.delete(directory.file(OUTDATED_BOUNDS_FILE))
             except DiskError as error:
                 self._stop_recording(directory, error)
                 continue
@@ -204,7 +214,7 @@ class LogVerification:
     def bounds_of_missing(self, key: PartitionKey) -> LogBounds:
         """Returns the offsets that the previous process recorded for a log that is now in no directory. They are 0 if unknown."""
         found = (self._recorded_bounds(directory, key) for directory in self._previous if not self.is_live_copy)
-        return next(filter(None, found), LogBounds()).without_files()
+        return next(filter(None, found), self._outdated_end(key)).without_files()
 
     def reported(self) -> None:
         """Records that every replica has a log, and that the controller knows about the incomplete ones.
@@ -216,6 +226,7 @@ class LogVerification:
         if self._placement.offline_count() == 0:
             self._missing_rows = {}
         self._previous = {}
+        self._outdated = {}
         for directory, file in self._online_files():
             for key in incomplete:
                 if key not in self._logs and key in self._missing_rows.get(directory, {}):
@@ -318,6 +329,11 @@ class LogVerification:
                 return bounds if each is directory else bounds.without_files()
         return None
 
+    def _outdated_end(self, key: PartitionKey) -> LogBounds:
+        """Returns where a log ended according to an outdated file. If it was truncated since, it wrongly seems to have lost its end."""
+        rows = (outdated.logs[key].bounds for outdated in self._outdated.values() if key in outdated.logs and not self.is_live_copy)
+        return max((LogBounds(end_offset=row.end_offset, last_epoch=row.last_epoch) for row in rows), default=LogBounds())
+
     def _missing_row(self, directory: LogDirectory, key: PartitionKey) -> RecordedLog:
         # The files may be there without their topic id. Only the full row then still has their log start offset.
         bounds = None if self.is_live_copy else self._recorded_bounds(directory, key)
@@ -346,7 +362,7 @@ class LogVerification:
         self._files.pop(directory, None)
         self._observe(observed("checkpoint-not-written", path=directory.file(BOUNDS_FILE), reason=str(error)))
         with contextlib.suppress(DiskError):
-            self._disk.rename(directory.file(BOUNDS_FILE), directory.file(UNFINISHED_BOUNDS_FILE))
+            self._disk.rename(directory.file(BOUNDS_FILE), directory.file(OUTDATED_BOUNDS_FILE))
 
 
 def _has_newer_epoch_at_end(log: PartitionLog, expected: Expectation) -> bool:

@@ -118,6 +118,8 @@ class RecordedLogs:
 
     logs: Mapping[PartitionKey, RecordedLog]
     is_from_this_boot: bool
+    is_final: bool
+    """Whether a graceful shutdown wrote the file, after it had made the logs durable."""
     lists_all_logs: bool
     """Whether a partition without a row has never had a log on this broker."""
 
@@ -229,7 +231,7 @@ def read_bounds(disk: Disk, path: str) -> RecordedLogs | None:
             is_start_confirmed = checksum != 0 or _complement(bounds.min_start_offset) in words[_START_COMPLEMENT_WORD:]
             logs[key] = RecordedLog(LogState(state), bounds, is_start_confirmed)
     is_from_this_boot = cache_hash in map(_hash, current_page_cache_ids(disk, path))
-    return RecordedLogs(logs=logs, is_from_this_boot=is_from_this_boot, lists_all_logs=lists_all_logs == 1)
+    return RecordedLogs(logs=logs, is_from_this_boot=is_from_this_boot, is_final=checksum != 0, lists_all_logs=lists_all_logs == 1)
 
 
 def stored_checksum(data: bytes) -> int:

@@ -26,12 +26,15 @@ class InterruptedWalk(Walk):
     def __init__(self, seed: int, interruption: str) -> None:
         super().__init__(seed)
         self.interruption = interruption
+        self.has_reboots = interruption == "power failure" or self.rng.random() < 0.5
         self.former_files: dict[str, bytes] = {}
 
     def stop(self, how: str) -> None:
-        if self.interruption == "power failure" or self.rng.random() < 0.5:
+        if self.has_reboots or self.rng.random() < 0.5:  # After a reboot, only the checkpoints show which records were durable.
             self.world.flush()
         super().stop(how)
+        if how == "stopped" and self.has_reboots and self.rng.random() < 0.5:
+            self.world.disk.crash(self.rng)  # This is a reboot, because the shutdown has made everything durable.
 
     def damage_segment(self) -> None:
         """Stops the broker, removes or shortens a segment, and starts it."""
@@ -47,6 +50,15 @@ class InterruptedWalk(Walk):
             else:
                 for each in rng.choice(([path], self.former_files)):
                     disk.remove_externally(each)
+        self.restart()
+
+    def remove_derived_files(self) -> None:
+        """Stops the broker, removes all files of one kind, and starts it."""
+        self.stop(self.rng.choice(STOPS))
+        suffix = self.rng.choice((".txnindex", ".txnindex", ".snapshot", ".index", "leader-epoch-checkpoint"))
+        for path in self.world.disk.files_in(DIRECTORY):
+            if path.endswith(suffix):
+                self.world.disk.remove_externally(path)
         self.restart()
 
     def restore_segment(self) -> None:
@@ -71,7 +83,7 @@ class InterruptedWalk(Walk):
     def is_beyond_promise(self, *, had_lost_end: bool) -> bool:
         """Returns whether the interruption loses the only record of which files the log had (docs/internals/storage.md)."""
         log = self.world.log
-        if self.interruption == "power failure":
+        if self.has_reboots:
             return had_lost_end or log.damage.is_restored or not log.size_bytes
         return self.interruption == "full disk" and log.damage.is_restored
 
@@ -106,7 +118,7 @@ class InterruptedWalk(Walk):
         facts = {("outcome", offset) for offset in self.right_outcomes()}
         facts |= {("sequence of producer", producer_id) for producer_id in self.right_sequences()}
         facts |= {("deleted", offset) for offset in range(log.deleted_end_offset)}
-        if log.damage.expected_end_offset:
+        if log.damage.expected_end_offset > log.log_end_offset:
             facts.add(("lost end", log.damage.expected_end_offset))
         for offset in range(log.log_start_offset, log.log_end_offset):
             hole = log.damage.hole_at(offset)
@@ -123,7 +135,10 @@ def run_seed(seed: int, interruption: str) -> None:
         walk.delete_records()
         walk.damage_segment()
     else:
-        rng.choice((walk.damage_segment, walk.corrupt, walk.destroy_adjacent_batches))()
+        damages = [walk.damage_segment, walk.corrupt, walk.destroy_adjacent_batches]
+        if interruption != "power failure":  # After one, a broker cannot notice that a transaction index is missing.
+            damages.append(walk.remove_derived_files)
+        rng.choice(damages)()
     for _ in range(2):
         rng.choice((walk.damage_segment, walk.restore_segment, walk.undo_new_damage, walk.world.give_up_holes, walk.stop_and_restart))()
 

@@ -9,8 +9,8 @@ leader would drop them together with all later ones, whereas this replica would 
 | --- | --- |
 | left a current `log-bounds` file | its recorded bounds |
 | shut down gracefully without that file, as releases up to 0.4.0 do | its checkpointed high watermark; without that, nothing proves it |
-| was killed without that file | nothing proves the log complete |
-| could not write that file | the end that was last recorded during this boot; nothing proves the log complete |
+| was killed without that file, or could not write it | nothing proves the log complete |
+| left an outdated file from this boot, or from a graceful shutdown | at least the end in that file |
 | ended with a reboot | its checkpointed recovery point; the broker has left every ISR and ELR anyway |
 | was running when its files were copied | only its start, because the files are from different moments; the controller trusts no copy |
 
@@ -77,7 +77,7 @@ class LogVerification:
     _previous: dict[LogDirectory, RecordedLogs] = attrs.field(factory=dict)
     _unrecorded: set[LogDirectory] = attrs.field(factory=set)
     _outdated: dict[LogDirectory, RecordedLogs] = attrs.field(factory=dict)
-    """The files that an earlier process of this boot could not keep up to date."""
+    """The files that are not current, but whose logs no power failure can have shortened."""
     _missing_rows: dict[LogDirectory, dict[PartitionKey, RecordedLog]] = attrs.field(factory=dict)
     """The rows of the logs that were missing at startup."""
     _files: dict[LogDirectory, BoundsFile] = attrs.field(factory=dict)
@@ -87,14 +87,15 @@ class LogVerification:
 
     def read(self, directory: LogDirectory) -> None:
         """Reads the file that the previous process left in a directory. Raises `DiskError`."""
-        previous = read_bounds(self._disk, directory.file(BOUNDS_FILE)) if self._is_enabled else None
-        if previous is not None:
-            self._previous[directory] = previous
+        last = read_bounds(self._disk, directory.file(BOUNDS_FILE)) if self._is_enabled else None
+        if last is not None:
+            self._previous[directory] = last
         elif any(self._disk.exists(directory.file(name)) for name in (UNFINISHED_BOUNDS_FILE, OUTDATED_BOUNDS_FILE)):
             self._unrecorded.add(directory)
-            outdated = read_bounds(self._disk, directory.file(OUTDATED_BOUNDS_FILE))
-            if outdated is not None and outdated.is_from_this_boot:
-                self._outdated[directory] = outdated
+            last = read_bounds(self._disk, directory.file(OUTDATED_BOUNDS_FILE))
+        # An interrupted start may have removed the clean shutdown marker that belongs to a final file.
+        if last is not None and self._current(directory) is None and (last.is_from_this_boot or last.is_final):
+            self._outdated[directory] = last
 
     def was_open(self, directory: LogDirectory, key: PartitionKey) -> bool:
         """Returns whether the previous process had the log of a partition in this directory."""
@@ -141,8 +142,9 @@ class LogVerification:
             if former is not None:  # The oldest file still tells which segments the operator has added.
                 recorded = recorded._replace(first_file_offset=self._previous[former].logs[key].bounds.first_file_offset)
             bounds = recorded
-        has_lost_rows = self.is_live_copy or directory in self._unrecorded
-        has_run_in_this_boot = self.was_killed or self._current(directory) is not None or directory in self._outdated
+        has_lost_rows = self.is_live_copy or directory in self._unrecorded or directory in self._outdated
+        last_file = self._previous.get(directory) or self._outdated.get(directory)
+        has_run_in_this_boot = self.was_killed or (last_file is not None and last_file.is_from_this_boot)
         may_have_lost_power = not (directory.clean or has_run_in_this_boot)
         # No power failure corrupts a checkpoint. Without it, any invalid data may have been durable, so it counts as damage.
         knows_durable_data = RECOVERY_POINT_FILE not in directory.corrupt_checkpoints

@@ -359,6 +359,8 @@ class Transitions:
             return None
         if registration.damaged and registration.leader in (NO_NODE, *registration.damaged):
             return "the replica was removed, and no intact one leads"
+        if partition.log.offline_reason is not None:
+            return "the replica was removed while its log was offline, so its records are unknown"
         if partition.log.damage.is_damaged:
             return "the replica was removed before the leader had shown that it has the records"
         if partition.log.damage.has_bytes_that_a_copy_lacks():

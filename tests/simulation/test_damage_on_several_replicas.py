@@ -717,6 +717,20 @@ def test_reassignment_keeps_a_damaged_replica_that_has_records_which_the_leader_
     assert VALUES[0] in cluster.strays(2)
 
 
+def test_reassignment_keeps_an_offline_log() -> None:
+    cluster = DamagedCluster((1, 2), min_isr=1)
+    cluster.stop([2, 1])
+    DAMAGES["first segment removed"](cluster.machine(1).disk)
+    cluster.machine(2).disk.failing = {segment(1)}
+    cluster.start(1, 2, run_ms=3_000)
+    assert cluster.log(2).offline_reason is not None
+    cluster.machine(2).disk.failing = set()
+    cluster.reassign(1, 3)
+    cluster.world.run_for(3_000)
+    assert cluster.partition.replicas == (1, 3)
+    assert VALUES[0] in cluster.strays(2)
+
+
 def test_damaged_follower_keeps_its_prefix_if_the_leader_starts_at_the_end_of_its_hole() -> None:
     cluster = DamagedCluster((1, 2))
     cluster.stop(NODES)

@@ -126,9 +126,9 @@ class LogWorld:
         self.disk.kill()
         self.start()
 
-    def start(self) -> None:
+    def start(self, *, is_new: bool = True) -> None:
         self.manager = self._new_manager()
-        self.log = self.manager.create(KEY, "events", self.config, 0)
+        self.log = self.manager.create(KEY, "events", self.config, 0, is_new=is_new)
 
     def reboot(self) -> None:
         """Restarts after a power failure that has left every file as it is now, so that a test can tear the files itself."""

@@ -300,6 +300,31 @@ def test_power_failure_does_not_bring_back_restored_records_that_were_deleted_ag
     assert world.values() == VALUES[2:]
 
 
+@pytest.mark.parametrize("how", STOPS)
+@pytest.mark.parametrize("meanwhile", ["missing", "unreadable"])
+def test_missing_transaction_index_is_noticed_after_a_start_without_the_log(how: str, meanwhile: str) -> None:
+    world = LogWorld(ONE_SEGMENT)
+    write_transaction(world, b"aborted", ControlType.ABORT, sequence=0)
+    index_path = world.log.segments.active.transaction_index.path
+    world.log.roll()
+    write_transaction(world, b"committed", ControlType.COMMIT, sequence=1)
+    world.flush()
+    stop(world, "stopped")
+    backup = {path: world.disk.read_file(path) for path in world.disk.files_in(DIRECTORY) if path != index_path}
+    if meanwhile == "missing":
+        world.disk.remove_externally(DIRECTORY)
+    else:
+        world.disk.failing = {index_path}
+    world.start(is_new=False)
+    stop(world, how)
+    world.disk.failing = set()
+    world.disk.delete(index_path)
+    for path, content in backup.items():
+        world.disk.replace_file(path, content)
+    world.restart()
+    assert read_committed(world) == [b"committed"]
+
+
 def test_missing_transaction_index_is_noticed_after_a_start_with_a_full_disk() -> None:
     """Earlier releases left only the unfinished file, so the next process cannot tell this exit from a power failure."""
     world = LogWorld(ONE_SEGMENT)

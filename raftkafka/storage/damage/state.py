@@ -112,6 +112,7 @@ class LogDamage:
         """Records where the log had ended before it lost its last records. Empty bounds mean that none are missing."""
         self.expected_end_offset = bounds.end_offset
         self.expected_last_epoch = bounds.last_epoch
+        self.is_unconfirmed |= bounds.end_offset > 0  # The files may come back, and only a scan can verify them.
 
     def suspect(self, reason: str) -> None:
         """Requests an examination of the whole log, because a read has found corrupt data."""

@@ -171,7 +171,7 @@ class LogVerification:
             self.mark_incomplete(log.key, log.topic, reason=reason)
         has_grown = expected.knows_end and log.log_end_offset > expected.bounds.end_offset
         if has_grown or reason is not None or self.is_copy:
-            log.damage.is_unconfirmed = log.bounds.end_offset > 0  # An empty log that has lost its records may get its files back.
+            log.damage.is_unconfirmed = log.bounds.end_offset > 0
 
     def begin_recording(self) -> None:
         """Finds the logs that are missing, and replaces the files. Call it when all logs are open."""

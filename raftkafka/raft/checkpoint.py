@@ -23,7 +23,9 @@ CHECKPOINT_FILE = "quorum-checkpoint"
 UNMODIFIED_FILE = "meta.properties"
 """A file next to the checkpoint that the node never modifies. Its change time reveals a copy that was written over the original."""
 INITIAL_VOTERS_FILE = "initial-voters"
-"""The only file in Raft's directory that the node never modifies. It reveals a copy of that directory alone."""
+"""A file in Raft's directory that the node never modifies. It reveals a copy of that directory alone."""
+STAMP_FILE = "directory-stamp"
+"""An empty file that does the same in a directory without initial voters, such as one that the node has created again."""
 MAX_FILE_BYTES = 16_384
 """The file starts again with the latest checkpoint when it has reached this size."""
 
@@ -53,8 +55,15 @@ def stamp_of_files(disk: Disk, directory: str) -> tuple[int, ...]:
 
 
 def stamp_of_directory(disk: Disk, directory: str) -> tuple[int, ...]:
-    """Returns numbers that a copy of Raft's directory does not preserve, or none if the quorum is static."""
-    return _stamp_of(disk, f"{directory}/{INITIAL_VOTERS_FILE}")
+    """Returns numbers that a copy of Raft's directory does not preserve, or none if it has no file that shows them."""
+    return _stamp_of(disk, f"{directory}/{INITIAL_VOTERS_FILE}") or _stamp_of(disk, f"{directory}/{STAMP_FILE}")
+
+
+def ensure_directory_stamp(disk: Disk, directory: str) -> None:
+    """Durably gives Raft's directory a stamp if it has none. If the disk rejects that, the checkpoints record none."""
+    if not stamp_of_directory(disk, directory):
+        with contextlib.suppress(DiskError):
+            disk.replace_file(f"{directory}/{STAMP_FILE}", b"")
 
 
 def _stamp_of(disk: Disk, path: str) -> tuple[int, ...]:

@@ -172,10 +172,14 @@ def test_copy_that_was_written_over_the_original_is_recognized() -> None:
 
 
 @pytest.mark.parametrize("is_restored", [False, True])
-def test_backup_of_the_metadata_alone_is_recognized_although_the_checkpoint_keeps_its_inode(is_restored: bool) -> None:
+@pytest.mark.parametrize("has_initial_voters", [False, True])
+def test_backup_of_the_metadata_alone_is_recognized_although_the_checkpoint_keeps_its_inode(
+    is_restored: bool, has_initial_voters: bool
+) -> None:
     cluster = started("cluster 3; elect 1")
     disk = cluster.disk(2)
-    disk.replace_file("raft/initial-voters", encode_initial_voters({}))
+    if has_initial_voters:
+        disk.replace_file("raft/initial-voters", encode_initial_voters({}))
     cluster.do("propose 1 a; deliver")
     backup = files_of(disk)
     cluster.do("propose 1 b; deliver; kill 2")

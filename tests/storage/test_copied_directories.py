@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import shutil
 import subprocess
 import time
@@ -16,6 +17,7 @@ from raftkafka.base.ids import DirectoryId, NodeId
 from raftkafka.base.scheduler import run_to_completion
 from raftkafka.server.disk import PosixDisk
 from raftkafka.storage.checkpoints import CLEAN_SHUTDOWN_FILE, RECOVERY_POINT_FILE
+from raftkafka.storage.damage.lost_end import lost_aborts
 from raftkafka.storage.damage.markers import marker_of
 from raftkafka.storage.directories.meta_properties import MetaProperties, write_meta_properties
 from raftkafka.storage.log_manager import LogManager
@@ -225,3 +227,17 @@ def test_copy_of_a_running_node_rebuilds_its_transaction_indexes(node: Node) -> 
     replace_directory(node)
     restored = node.start().create(KEY, "events", SMALL, 0)
     assert [entry.producer_id for entry in restored.segments[0].transaction_index.entries] == [7]
+
+
+def test_copy_of_a_running_node_keeps_an_abort_whose_marker_is_after_its_end(node: Node) -> None:
+    log = node.manager.create(KEY, "events", SMALL, 0)
+    batch = produced(b"aborted", producer_id=7, producer_epoch=0, base_sequence=0, is_transactional=True)
+    log.append_as_leader(bytearray(batch), leader_epoch=0, wall_ms=0)
+    size_bytes = log.size_bytes
+    log.append_as_leader(marker_of(7, ControlType.ABORT, log.producers), leader_epoch=0, wall_ms=0, origin=AppendOrigin.COORDINATOR)
+    node.back_up()
+    os.truncate(next(node.backup.glob("events-0/*.log")), size_bytes)
+    replace_directory(node)
+    restored = node.start().create(KEY, "events", SMALL, 0)
+    assert [entry.producer_id for entry in lost_aborts(restored)] == [7]
+    assert restored.damage.expected_end_offset == log.log_end_offset

@@ -518,7 +518,7 @@ class LogManager:
     def closing(self, broker_epoch: int) -> Generator[int, None, None]:
         """Closes all logs permanently, in steps. Each directory is flushed, and then its clean shutdown marker is written.
 
-        The process may exit once `shut_down` is true. An offline log or a failure prevents the marker, so the next startup recovers that
+        The process may exit once `shut_down` is true. A failed disk operation prevents the marker, so the next startup recovers that
         directory. If the logs were still loading, they are unmodified and the existing marker remains valid.
         """
         self._stopping = True

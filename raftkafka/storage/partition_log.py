@@ -278,6 +278,11 @@ class PartitionLog:
         return self.epochs.epoch_at(self.log_end_offset - 1) if self.log_start_offset < self.log_end_offset else NO_EPOCH
 
     @property
+    def must_be_recovered(self) -> bool:
+        """Whether the log has failed to open or is corrupt. The next process scans it, and does not count it as complete."""
+        return self.is_corrupt or not self.knows_files
+
+    @property
     def needs_close(self) -> bool:
         """Whether a clean shutdown has anything to write or flush. An empty or unchanged log needs no work."""
         return self.log_end_offset > 0 and (self._has_changed or self.epochs.file_is_stale)

@@ -7,6 +7,7 @@ from itertools import count
 import pytest
 
 from raftkafka.base.disk import write_new_file
+from raftkafka.base.errors import CorruptRecord
 from raftkafka.base.failures import Failures
 from raftkafka.simulation.disk import KilledMidStep, SimDisk
 from raftkafka.storage.cleaner import swap
@@ -121,3 +122,25 @@ def test_accepted_loss_survives_a_power_failure_that_undoes_log_bounds() -> None
     world.disk.replace_file("data/log-bounds", former_bounds)
     world.reboot()
     assert world.values() == VALUES[:3] + VALUES[4:]
+
+
+@pytest.mark.parametrize("failure", ["unreadable at the start", "corrupt"])
+def test_offline_log_does_not_make_a_reboot_a_power_failure_for_the_other_logs(failure: str) -> None:
+    world = filled()
+    other_key = KEY._replace(partition=1)
+    other = world.manager.create(other_key, "events", world.config, 0)
+    other.append_as_follower(replicated(0, 0, b"other"))
+    other_path = other.segments.active.log_path
+    if failure == "corrupt":
+        other.failed(CorruptRecord("a truncation has found invalid data"))
+    else:
+        stop(world, "stopped")
+        world.disk.failing = {other_path}
+        world.restart()
+    path, position = place_of(world, len(VALUES) - 2)
+    stop(world, "stopped")
+    world.disk.failing = set()
+    flip_bit(world.disk, path, position + HEADER_SIZE)
+    world.reboot()
+    assert world.values(len(VALUES) - 1) == VALUES[-1:]
+    assert other_key in world.manager.verification.incomplete

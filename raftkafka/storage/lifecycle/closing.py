@@ -1,8 +1,8 @@
 """The clean shutdown of one log directory: closes each log, flushes it, and then writes the clean shutdown marker.
 
 Invariants
-- Nothing is appended to a closed log. `finish` is called once all closed logs are durable, and never if a log was offline or a flush
-  failed.
+- Nothing is appended to a closed log. `finish` is called once all closed logs are durable, and never if a flush failed.
+- An offline log prevents `finish` too, unless `log-bounds` makes the next start distrust that log anyway.
 - A log that has not changed since the last clean shutdown costs no write and no fsync.
 - Logs are flushed `LOGS_PER_FLUSH` at a time, so that the broker can report its progress.
 """
@@ -79,5 +79,6 @@ class DirectoryShutdown:
         self._in_flight -= 1
         if left:
             self.observe(observed("closing-logs", directory=self.directory.path, left=left))
-        if self._all_closed and not self._in_flight and all(log.offline_reason == STOPPING for log in self.logs):
+        is_flushed = self._all_closed and not self._in_flight
+        if is_flushed and all(log.offline_reason == STOPPING or log.must_be_recovered for log in self.logs):
             self.finish()

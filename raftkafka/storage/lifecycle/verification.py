@@ -350,7 +350,7 @@ class LogVerification:
 
     def _state_of(self, key: PartitionKey) -> LogState:
         log = self._logs[key]
-        if log.is_corrupt or not log.knows_files or (log.damage.needs_scan and key in self.incomplete):
+        if log.must_be_recovered or (log.damage.needs_scan and key in self.incomplete):
             return LogState.INCOMPLETE_AND_NEEDS_SCAN
         if log.damage.needs_scan:
             return LogState.NEEDS_SCAN

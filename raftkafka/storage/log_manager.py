@@ -246,9 +246,9 @@ class LogManager:
                 yield from self.moves.restarting_moves(found[directory.path].copies)
         self.verification.begin_recording()
         self._running.renew_stamps()
+        self._loading = False
         if self.verification.incomplete or any(log.offline_reason is not None for log in self._logs.values()):
             self._note_data_loss()
-        self._loading = False
         self._loaded = True
         progress.ended()
         unsafe_keep_markers = Rule.CLEAR_SHUTDOWN_MARKER in self._settings.disabled_rules
@@ -731,7 +731,7 @@ class LogManager:
         self.lost = True
         if not self._loaded:
             self.previous_broker_epoch = CLEAN_EPOCH_UNKNOWN
-        self._running.withdraw()
+        self._running.withdraw(has_recovered=not self._loading)
 
     def _emit(self, output: Persist | ObservedEvent) -> None:
         self._outputs.append(output)

@@ -114,6 +114,17 @@ def test_failed_sync_is_a_loss() -> None:
     assert world.manager.previous_broker_epoch == -1
 
 
+def test_failed_disk_operation_is_no_power_failure() -> None:
+    """After a power failure, a log without a row in `log-bounds` is not reported, and may lead without a comparison."""
+    world = running()
+    world.log.failed(DiskError(DIRECTORY, "input/output error"))
+    world.disk.kill()
+    world.disk.overwrite_externally(f"data/{BOUNDS_FILE}", 0, bytes(512))
+    world.restart()
+    assert world.manager.previous_broker_epoch == -1
+    assert world.log.key in world.manager.verification.incomplete
+
+
 def test_marker_that_cannot_be_replaced_does_not_keep_the_earlier_broker_epoch(monkeypatch: pytest.MonkeyPatch) -> None:
     """The process may have run with a backup of the metadata. The current metadata would accept that epoch."""
 

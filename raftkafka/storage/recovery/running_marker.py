@@ -129,10 +129,14 @@ class RunningMarker:
             if directory in self._markers:
                 self._write(directory, self._markers[directory])
 
-    def withdraw(self) -> None:
-        """Invalidates the marker's broker epoch, because written data may have been lost."""
+    def withdraw(self, *, has_recovered: bool) -> None:
+        """Invalidates the marker's broker epoch, because written data may have been lost.
+
+        It still names this boot if all logs are open. Before that, the next process may have to recover from a power failure too.
+        """
         for directory in self._directories():
-            self._write_or_delete(directory, _Marker(is_copy=self._markers.get(directory, _Marker()).is_copy))
+            is_copy = self._markers.get(directory, _Marker()).is_copy
+            self._write_or_delete(directory, _Marker(is_from_this_boot=has_recovered, is_copy=is_copy))
 
     def mark_stopped(self, directory: LogDirectory, final_bounds: bytes) -> str:
         """Records that a graceful shutdown has made the logs of a directory durable. Returns the path that the caller must fsync.

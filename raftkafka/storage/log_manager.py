@@ -354,7 +354,7 @@ class LogManager:
         if expected is None or (expected.may_be_torn and not expected.bounds.end_offset):
             return  # A power failure may have brought back the directory of an earlier topic with this name.
         found = FoundLog(directory=directory, name=name, place=place, topic_id=key.topic_id)
-        self.verification.correct_log_start_offset(directory, key, place)
+        self.verification.correct_checkpoints(directory, key, place)
         try:
             self._disk.replace_file(f"{found.path}/{PARTITION_METADATA_FILE}", encode_partition_metadata(key.topic_id))
             yield from self._open_logs(directory, [found], LoadingProgress(self._emit))
@@ -583,7 +583,7 @@ class LogManager:
         """
         checkpointed = dict(directory.log_start_offsets)
         for count, each in enumerate(logs, 1):
-            self.verification.correct_log_start_offset(directory, PartitionKey(each.topic_id, each.place.partition), each.place)
+            self.verification.correct_checkpoints(directory, PartitionKey(each.topic_id, each.place.partition), each.place)
             if count % LOGS_PER_STEP == 0:
                 yield LOGS_PER_STEP * CHECK_US
         if any(offset > checkpointed.get(place, 0) for place, offset in directory.log_start_offsets.items()):

@@ -264,7 +264,7 @@ def test_earlier_checkpoint_of_the_target_does_not_replace_that_of_a_move() -> N
 
 
 @pytest.mark.parametrize("is_restored", [False, True])
-def test_log_that_an_operator_has_moved_keeps_its_start(is_restored: bool) -> None:
+def test_log_that_an_operator_has_moved_keeps_its_checkpointed_offsets(is_restored: bool) -> None:
     world = World(2)
     for _ in range(3):
         world.append()
@@ -277,6 +277,8 @@ def test_log_that_an_operator_has_moved_keeps_its_start(is_restored: bool) -> No
     world.now_ms += 600_000
     finish_move(world)
     assert not world.disk.exists(f"{source}/{0:020}.log")
+    world.manager.checkpoint({KEY: 6})
+    finish_move(world)
     target = f"{'b' if world.where == 'a' else 'a'}/events-0"
     world.disk.kill()
     world.disk.rename(source, target)
@@ -284,6 +286,8 @@ def test_log_that_an_operator_has_moved_keeps_its_start(is_restored: bool) -> No
         world.disk.replace_file(f"{target}/{0:020}.log", first_segment)
     world.start()
     assert (world.log.log_start_offset, world.log.damage.is_restored) == (0 if is_restored else 3, is_restored)
+    assert world.manager.checkpointed_high_watermark(KEY) == 6
+    assert world.log.recovery_point >= 4
 
 
 @pytest.mark.parametrize("damage", ["directory removed", "generation removed", "none"])

@@ -108,14 +108,17 @@ class LogVerification:
         bounds = self._previous[directory].logs[key].bounds
         return bounds.last_epoch, bounds.end_offset
 
-    def correct_log_start_offset(self, directory: LogDirectory, key: PartitionKey, place: TopicPartition) -> None:
-        """Corrects a checkpointed log start offset by the recorded one. A corrupt checkpoint would delete records, or bring them back.
+    def correct_checkpoints(self, directory: LogDirectory, key: PartitionKey, place: TopicPartition) -> None:
+        """Gives a log the offsets of the directory from which an operator has moved it, and corrects its start by the recorded one.
 
-        A higher offset deletes records on every replica, so it replaces a readable checkpoint only if it cannot be corrupt itself.
+        A corrupt log start offset would delete records, or bring them back. A higher offset deletes records on every replica, so it
+        replaces a readable checkpoint only if it cannot be corrupt itself.
         """
         source = self._moved_by_operator_from(directory, key, place) or directory
         if source is not directory:
             directory.log_start_offsets[place] = source.log_start_offsets.get(place, 0)
+            directory.recovery_points[place] = source.recovery_points.get(place, 0)
+            directory.high_watermarks[place] = source.high_watermarks.get(place, 0)
         bounds = self._recorded_bounds(source, key)
         if bounds is None:
             return
@@ -309,7 +312,7 @@ class LogVerification:
 
     def _moved_by_operator_from(self, directory: LogDirectory, key: PartitionKey, place: TopicPartition) -> LogDirectory | None:
         """Returns the directory from which an operator has moved a log. The broker's own move first writes the target's checkpoints."""
-        if self.was_open(directory, key) or place in directory.recovery_points:
+        if self.was_open(directory, key) or directory.may_claim_more(place, -1):
             return None
         return next((each for each in self._previous if self._current(each) is not None and self.was_open(each, key)), None)
 

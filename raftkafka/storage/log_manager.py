@@ -306,8 +306,10 @@ class LogManager:
     def _create_anywhere(
         self, key: PartitionKey, topic: str, config: LogConfig, now_ms: int, *, directory_id: DirectoryId, is_new: bool
     ) -> PartitionLog:
+        place = TopicPartition(topic, key.partition)
+        former_bounds = self.verification.bounds_of_missing(key, place)  # The creation makes the directory forget its checkpoints.
         while True:
-            directory = self.placement.choose(TopicPartition(topic, key.partition), directory_id, is_new=is_new)
+            directory = self.placement.choose(place, directory_id, is_new=is_new)
             is_displaced = directory_id not in (NO_DIRECTORY_ID, directory.directory_id)
             try:
                 log = self._create_in(directory, key, topic, config, now_ms, is_displaced=is_displaced)
@@ -317,7 +319,7 @@ class LogManager:
                 self._directory_failed(directory, str(error))
                 continue
             if not is_new:
-                log.damage.expect_end(self.verification.bounds_of_missing(key))
+                log.damage.expect_end(former_bounds)
             self._add(directory, log)
             if is_displaced:
                 self.placement.mark_reassigned(key)

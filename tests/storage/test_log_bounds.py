@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from raftkafka.base.disk import Persist
 from raftkafka.base.errors import ApiError
 from raftkafka.base.ids import NO_DIRECTORY_ID, DirectoryId, PartitionKey, TopicId
 from raftkafka.server.disk import PosixDisk
@@ -223,3 +224,14 @@ def test_log_is_incomplete_after_a_start_that_could_not_record_its_bounds() -> N
     world.manager.verification.reported()
     world.restart()
     assert KEY not in world.manager.verification.incomplete
+
+
+def test_missing_log_must_reach_its_recovery_point_after_a_power_failure() -> None:
+    world = filled()
+    world.flush()
+    end_offset = world.log.log_end_offset
+    world.disk.persist(Persist(0, syncs=(f"data/{BOUNDS_FILE}",)))
+    world.disk.crash(random.Random(0))
+    world.disk.remove_externally(DIRECTORY)
+    world.start(is_new=False)
+    assert world.log.damage.expected_end_offset == end_offset

@@ -136,9 +136,7 @@ class LogVerification:
         if self.is_live_copy:
             bounds = LogBounds(min_start_offset=0 if recorded is None else recorded.start_offset)
         elif recorded is None:
-            end_offset = (directory.high_watermarks if directory.clean else directory.recovery_points).get(place, 0)
-            last_epoch = max((row.bounds.last_epoch for row in self._previous_rows(key)), default=0)
-            known_end = max(LogBounds(end_offset=end_offset, last_epoch=last_epoch), self._outdated_end(key))
+            known_end = max(self._checkpointed_end(directory, key, place), self._outdated_end(key))
             bounds = known_end._replace(min_start_offset=directory.log_start_offsets.get(place, 0))
         else:
             former = self._moved_by_operator_from(directory, key, place)
@@ -216,10 +214,12 @@ class LogVerification:
         self.incomplete[key] = None
         self._observe(observed("log-incomplete", topic=topic, partition=key.partition, reason=reason))
 
-    def bounds_of_missing(self, key: PartitionKey) -> LogBounds:
+    def bounds_of_missing(self, key: PartitionKey, place: TopicPartition) -> LogBounds:
         """Returns the offsets that the previous process recorded for a log that is now in no directory. They are 0 if unknown."""
-        found = (self._recorded_bounds(directory, key) for directory in self._previous if not self.is_live_copy)
-        return next(filter(None, found), self._outdated_end(key)).without_files()
+        directories = [directory for directory in self._previous if self.was_open(directory, key) and not self.is_live_copy]
+        recorded = (self._recorded_bounds(directory, key) for directory in directories)
+        known_ends = [self._outdated_end(key), *(self._checkpointed_end(directory, key, place) for directory in directories)]
+        return next(filter(None, recorded), max(known_ends)).without_files()
 
     def reported(self) -> None:
         """Records that every replica has a log, and that the controller knows about the incomplete ones.
@@ -333,6 +333,12 @@ class LogVerification:
                 bounds = previous.logs[key].bounds
                 return bounds if each is directory else bounds.without_files()
         return None
+
+    def _checkpointed_end(self, directory: LogDirectory, key: PartitionKey, place: TopicPartition) -> LogBounds:
+        """Returns the end that a log must reach according to the offset checkpoints."""
+        end_offset = (directory.high_watermarks if directory.clean else directory.recovery_points).get(place, 0)
+        last_epoch = max((row.bounds.last_epoch for row in self._previous_rows(key)), default=0)
+        return LogBounds(end_offset=end_offset, last_epoch=last_epoch)
 
     def _outdated_end(self, key: PartitionKey) -> LogBounds:
         """Returns where a log ended according to an outdated file. If it was truncated since, it wrongly seems to have lost its end."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import random
 import struct
 from itertools import count, islice, product
@@ -639,6 +640,29 @@ def test_leader_writes_the_abort_marker_again_that_its_log_lost_at_the_end(how: 
     accept_end(world.log, leader_epoch=0)
     write_transaction(world, b"second", ControlType.COMMIT, sequence=1)
     assert read_committed(world) == [b"second"]
+
+
+@pytest.mark.parametrize("capacity_bytes", range(0, 320, 20))
+def test_failed_write_of_a_lost_abort_marker_loses_no_abort(capacity_bytes: int) -> None:
+    world = LogWorld(ONE_SEGMENT)
+    for producer_id in (7, 8):
+        world.append(b"aborted", producer_id=producer_id, producer_epoch=0, base_sequence=0, is_transactional=True)
+    path, position = world.log.segments.active.log_path, world.log.size_bytes
+    world.append(b"lost")
+    for producer_id in (7, 8):
+        world.end_transaction(ControlType.ABORT, producer_id=producer_id)
+    stop(world, "stopped")
+    world.disk.shorten_externally(path, position)
+    world.restart()
+    world.disk.capacity_bytes = capacity_bytes
+    with contextlib.suppress(ApiError):
+        accept_end(world.log, leader_epoch=0)
+    world.disk.capacity_bytes = None
+    world.restart()
+    accept_end(world.log, leader_epoch=0)
+    assert world.log.producers.open_transactions() == []
+    entries = world.log.segments.active.transaction_index.entries
+    assert [(entry.producer_id, entry.first_offset, entry.last_offset) for entry in entries] == [(7, 0, 2), (8, 1, 3)]
 
 
 @pytest.mark.parametrize("how", STOPS)

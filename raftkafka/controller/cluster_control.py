@@ -102,7 +102,7 @@ def decide_register(
     changes = changes_without(image, settings, request.node_id, unclean=unclean, is_copy=is_copy)
     skipped = [skip_producer_ids(image, rng)] if is_copy else []  # The metadata log may be a copy too.
     return Decision(
-        reply=RegisterBrokerReply(session_timeout_ms=settings.broker_session_timeout_ms),
+        reply=RegisterBrokerReply(session_timeout_ms=settings.broker_session_timeout_ms, has_outdated_files=is_copy),
         records=[*before.records, *changes, *skipped, _registration_record(request, broker_epoch=-1, fenced=True)],
         observed=[
             *before.observed,

@@ -47,6 +47,8 @@ class RegisterBrokerReply:
     message: str = ""
     session_timeout_ms: int = 0
     """How long the controller waits at least for the first heartbeat. A controller of an older release omits it."""
+    has_outdated_files: bool = False
+    """Whether the broker's files count as a copy. Only the controller knows that of a former disk that an operator has put back."""
 
 
 @attrs.frozen(kw_only=True)

@@ -426,6 +426,28 @@ def test_restored_log_that_diverges_from_its_leader_is_set_aside(restarts: int) 
     assert b"restored" in cluster.strays(2)
 
 
+def test_former_disk_that_diverges_from_its_leader_is_set_aside() -> None:
+    cluster = DamagedCluster((1, 2), min_isr=1)
+    cluster.stop([2])
+    cluster.produce(b"only on the former disk")
+    cluster.kill([1])
+    disk = cluster.machine(1).disk
+    own_names = [name for name in disk.list_dir("data") if name not in ("meta.properties", "__cluster_metadata-0", "quorum-checkpoint")]
+    disk.make_dir("former")
+    for name in own_names:
+        disk.rename(f"data/{name}", f"former/{name}")
+    cluster.start(1, 2, run_ms=6_000)
+    assert cluster.partition.leader == 2
+    cluster.stop([1])
+    for name in own_names:
+        disk.delete(f"data/{name}")
+        disk.rename(f"former/{name}", f"data/{name}")
+    disk.delete("data/.kafka_cleanshutdown")
+    cluster.start(1)
+    assert_replicas_have(cluster, VALUES)
+    assert b"only on the former disk" in cluster.strays(1)
+
+
 def test_ordinary_divergence_leaves_no_stray_log() -> None:
     cluster = DamagedCluster()
     replicas = cluster.components(1).replicas

@@ -112,6 +112,7 @@ class BrokerLifecycle:
     _followed_epoch: Callable[[], int] = lambda: -1
     _traffic: Traffic = attrs.field(factory=TrafficMeter)
     _before_registration: Callable[[], None] = lambda: None
+    _on_outdated_files: Callable[[], None] = lambda: None
 
     state: BrokerState = BrokerState.STARTING
     broker_epoch: int = -1
@@ -308,6 +309,8 @@ class BrokerLifecycle:
                 self.outputs.append(observed("registration-rejected", error=reply.error.name, message=reply.message))
             self._next_action_ms = self._now_ms + REGISTRATION_RETRY_MS
             return
+        if reply.has_outdated_files:
+            self._on_outdated_files()
         self.broker_epoch = reply.broker_epoch
         self._claimed_clean_shutdown = nothing_lost
         self.state = BrokerState.RECOVERY

@@ -174,6 +174,14 @@ class LogVerification:
         if has_grown or reason is not None or self.is_copy:
             log.damage.is_unconfirmed = log.bounds.end_offset > 0
 
+    def treat_as_copy(self) -> None:
+        """Makes every log keep the records that diverge from its leader's, also if it is not open yet or the node restarts."""
+        self.is_copy = True
+        for log in self._logs.values():
+            if log.log_end_offset > 0:
+                log.damage.is_unconfirmed = True
+                self.record(log)
+
     def begin_recording(self) -> None:
         """Finds the logs that are missing, and replaces the files. Call it when all logs are open."""
         current = [self._current(directory) for directory in self._placement.directories]

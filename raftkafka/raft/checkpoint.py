@@ -63,6 +63,7 @@ def ensure_directory_stamp(disk: Disk, directory: str) -> None:
     """Durably gives Raft's directory a stamp if it has none. If the disk rejects that, the checkpoints record none."""
     if not stamp_of_directory(disk, directory):
         with contextlib.suppress(DiskError):
+            disk.make_dir(directory)
             disk.replace_file(f"{directory}/{STAMP_FILE}", b"")
 
 

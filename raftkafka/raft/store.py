@@ -2,7 +2,7 @@
 
 The directory contains:
 - `initial-voters`: the cluster's first voter set, if the node was formatted with one. It is written once, before the first start.
-- `directory-stamp`: an empty file, if there is no `initial-voters`. Either of the two reveals a copy of the directory.
+- `directory-stamp`: an empty file that a controller's process creates if there is no `initial-voters`. Either reveals a copy.
 - `vote`: the epoch and the vote. It is replaced atomically.
 - `snapshot`: the end offset, the epoch, the sequence number of the first live segment, the application's data and the voter set. It is
   replaced atomically.
@@ -33,7 +33,7 @@ import attrs
 from raftkafka.base.disk import Buffer, Disk, DiskFile, FileWrite, write_new_file
 from raftkafka.base.ids import NodeId
 from raftkafka.raft.checkpoint import INITIAL_VOTERS_FILE as INITIAL_VOTERS_FILE
-from raftkafka.raft.checkpoint import Checkpoint, append_checkpoint, checkpoint_path, encode_checkpoint, ensure_directory_stamp
+from raftkafka.raft.checkpoint import Checkpoint, append_checkpoint, checkpoint_path, encode_checkpoint
 from raftkafka.raft.effects import Snapshot
 from raftkafka.raft.frames import encode_file, encode_frame
 from raftkafka.raft.inspection import (
@@ -139,7 +139,6 @@ class RaftStore:
             for name in found.set_aside_names:
                 disk.rename(f"{directory}/{SET_ASIDE_PREFIX}{name}", f"{directory}/{name}")
             found = inspect_files(disk, directory)
-        ensure_directory_stamp(disk, directory)
         log = found.log
         self._next_sequence = found.next_sequence
         self._pending_deletes = list(found.obsolete_paths)

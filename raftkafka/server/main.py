@@ -39,6 +39,7 @@ from raftkafka.broker.node_port import NodePort
 from raftkafka.broker.quorum.control_links import leads_to_controller_listener
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.operating_system import open_file_count, raise_open_file_limit
+from raftkafka.raft.checkpoint import ensure_directory_stamp
 from raftkafka.security.exchange import ClientExchange
 from raftkafka.security.listener_keys import keys_of_listener, tls_keys_of_listener
 from raftkafka.security.sasl import sasl_settings
@@ -175,6 +176,8 @@ def _run(
             raise UnreadableDirectory("; ".join(f"{path} cannot be locked: {reason}" for path, reason in refused.items()))
         disk = PosixDisk("", max_open_files=budget.files)
         disk.fail(list(refused))
+        if config.is_controller:
+            ensure_directory_stamp(disk, f"{config.metadata_log_dir}/{METADATA_DIRECTORY}")
         clock = NodeClock()
         node = BrokerNode(
             config=config,

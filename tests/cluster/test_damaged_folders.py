@@ -23,6 +23,8 @@ from raftkafka.cluster.elastic.rolling import Restarted
 from raftkafka.cluster.folder.repair import deleted_logs_of
 from raftkafka.cluster.view import view_of
 from raftkafka.cluster.waiting import wait_until
+from raftkafka.raft.checkpoint import read_checkpoint
+from raftkafka.server.disk import PosixDisk
 from raftkafka.testing import topics
 from tests.cluster.local_folder import LocalFolder, local_folder
 
@@ -164,6 +166,7 @@ def test_node_whose_metadata_log_was_deleted_rejoins_and_keeps_its_only_replica(
     wait_until(lambda: "rejoined-quorum" in node.log_path.read_text(), what="node 2 rejoins")
     (segment,) = node.data_dir.glob("single-?/*.log")
     assert b"precious" in segment.read_bytes()
+    assert read_checkpoint(PosixDisk("/"), str(node.data_dir / "__cluster_metadata-0")).directory_stamp, "it would not notice a restore"
 
     # Without its `initial-voters` file, the node still restarts as a voter.
     assert (folder.run("kill", "--node", "1"), folder.run("kill", "--node", "2"), folder.run("start", "--node", "2")) == (0, 0, 0)

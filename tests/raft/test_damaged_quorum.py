@@ -11,7 +11,7 @@ import pytest
 from raftkafka.base.errors import DiskError
 from raftkafka.base.ids import NodeId
 from raftkafka.raft import election
-from raftkafka.raft.checkpoint import Checkpoint, encode_checkpoint
+from raftkafka.raft.checkpoint import Checkpoint, encode_checkpoint, ensure_directory_stamp
 from raftkafka.raft.consent import RecoveryPlan, plan_recovery, recover
 from raftkafka.raft.effects import LeadershipGained
 from raftkafka.raft.frames import encode_file
@@ -180,6 +180,7 @@ def test_backup_of_the_metadata_alone_is_recognized_although_the_checkpoint_keep
     disk = cluster.disk(2)
     if has_initial_voters:
         disk.replace_file("raft/initial-voters", encode_initial_voters({}))
+    ensure_directory_stamp(disk, "raft")
     cluster.do("propose 1 a; deliver")
     backup = files_of(disk)
     cluster.do("propose 1 b; deliver; kill 2")

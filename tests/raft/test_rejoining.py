@@ -154,7 +154,7 @@ def test_sole_voter_without_its_vote_leads_a_new_epoch() -> None:
 def test_crash_during_the_first_start_is_not_damage(seed: int) -> None:
     """The node has written the leader's first entry, and none of its files is durable yet."""
     cluster = started("slow-disk 3; cluster 3; elect 1; kill 3")
-    assert [name.partition("-")[0] for name in cluster.disk(3).list_dir("raft")] == ["directory", "log"]
+    assert [name[:4] for name in cluster.disk(3).list_dir("raft")] == ["log-"]
     if seed:
         cluster.disk(3).crash(random.Random(seed))
     cluster.do("start 3")

@@ -253,4 +253,4 @@ def test_old_segments_are_deleted_only_after_snapshot_is_durable() -> None:
     assert any(name.startswith("log-") for name in disk.list_dir("raft"))
     disk.persist(Persist(1, writes, syncs))
     store.complete_persist()
-    assert disk.list_dir("raft") == ["directory-stamp", "snapshot", "vote"]
+    assert disk.list_dir("raft") == ["snapshot", "vote"]

@@ -244,6 +244,9 @@ class LogManager:
         for directory in list(self.placement.online()):
             with self._using(directory):
                 yield from self.moves.restarting_moves(found[directory.path].copies)
+        self.verification.find_missing()
+        if self.verification.incomplete:  # A kill before `renew_stamps` would make the files a copy, whose recorded ends do not count.
+            self._note_data_loss()
         self.verification.begin_recording()
         self._running.renew_stamps()
         self._loading = False

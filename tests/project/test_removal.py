@@ -23,6 +23,7 @@ OTHER_FILES = {
     "storage/recovery/incarnations.py:_write": "the list of incarnation ids",
     "storage/lifecycle/removal.py:set_aside": "a stray log, which is only renamed",
     "storage/lifecycle/removal.py:tick": "files that were renamed for deletion",
+    "storage/lifecycle/verification.py:begin_recording": "an outdated log-bounds",
     "storage/lifecycle/verification.py:_stop_recording": "log-bounds",
     "storage/partition_log.py:_forget_compacted_keys": "compacted-keys-offset",
     "storage/recovery/checkpoint.py:remove": "the recovery checkpoint",

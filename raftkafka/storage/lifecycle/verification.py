@@ -182,8 +182,8 @@ class LogVerification:
                 log.damage.is_unconfirmed = True
                 self.record(log)
 
-    def begin_recording(self) -> None:
-        """Finds the logs that are missing, and replaces the files. Call it when all logs are open."""
+    def find_missing(self) -> None:
+        """Finds the logs that are missing. Call it when all logs are open."""
         current = [self._current(directory) for directory in self._placement.directories]
         self._lists_all_logs = all(previous is not None and previous.lists_all_logs for previous in current)
         for directory in self._placement.online():
@@ -192,6 +192,9 @@ class LogVerification:
                 continue
             missing = [key for key in previous.logs if key not in self._logs]
             self.incomplete.update(dict.fromkeys(key for key in missing if not _may_vanish(previous, key)))
+
+    def begin_recording(self) -> None:
+        """Replaces the files. Call it after `find_missing`."""
         for directory in self._placement.online():
             self._missing_rows[directory] = {key: self._missing_row(directory, key) for key in self.incomplete if key not in self._logs}
             try:

@@ -13,7 +13,7 @@ from raftkafka.base.errors import ApiError
 from raftkafka.base.ids import NO_DIRECTORY_ID, DirectoryId, PartitionKey, TopicId
 from raftkafka.server.disk import PosixDisk
 from raftkafka.storage.bounds_file import BOUNDS_FILE, MIN_ROWS, BoundsFile, LogBounds, LogState, RecordedLog, read_bounds
-from raftkafka.storage.checkpoints import HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE
+from raftkafka.storage.checkpoints import HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE, PARTITION_METADATA_FILE, encode_partition_metadata
 from raftkafka.storage.directories.log_directory import LISTING_ALL_LOGS
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.record_batch import HEADER_SIZE
@@ -235,3 +235,24 @@ def test_missing_log_must_reach_its_recovery_point_after_a_power_failure() -> No
     world.disk.remove_externally(DIRECTORY)
     world.start(is_new=False)
     assert world.log.damage.expected_end_offset == end_offset
+
+
+@pytest.mark.parametrize("is_graceful", [False, True])
+def test_log_of_another_topic_does_not_inherit_the_checkpointed_offsets(is_graceful: bool) -> None:
+    world = filled()
+    values = world.values()
+    files = {path: world.disk.read_file(path) for path in world.disk.files_in(DIRECTORY)}
+    world.log.advance_log_start(20)
+    world.flush()
+    if is_graceful:
+        world.shut_down_cleanly()
+    world.disk.kill()
+    for path, content in files.items():
+        world.disk.replace_file(path, content)
+    other_key = PartitionKey(TopicId(b"another-topic-id"), 0)
+    world.disk.replace_file(f"{DIRECTORY}/{PARTITION_METADATA_FILE}", encode_partition_metadata(other_key.topic_id))
+    manager = LogManager(disk=world.disk, log_dirs=["data"])
+    manager.load(0)
+    world.log = manager.get(other_key)
+    assert world.values() == values
+    assert manager.checkpointed_high_watermark(other_key) == 0

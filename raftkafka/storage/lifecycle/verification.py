@@ -121,6 +121,8 @@ class LogVerification:
             directory.high_watermarks[place] = source.high_watermarks.get(place, 0)
         bounds = self._recorded_bounds(source, key)
         if bounds is None:
+            if all(self._current(each) is not None for each in self._placement.directories):
+                directory.forget(place)  # The previous process did not have this log, so the offsets are those of an earlier topic.
             return
         knows_deletions = bounds.first_file_offset != UNKNOWN_OFFSET
         is_confirmed = self.was_open(source, key) and self._previous[source].logs[key].is_start_confirmed

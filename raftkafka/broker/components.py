@@ -425,7 +425,7 @@ def _lifecycle(base: _Base, raft: RaftDriver, channel: ControllerChannel, sessio
         followed_epoch=lambda: followed_epoch(raft.state),
         traffic=storage.replica_counts,
         before_registration=lambda: logs.incarnations.begin_registration(base.incarnation_id),
-        on_outdated_files=logs.verification.treat_as_copy,
+        on_outdated_files=logs.treat_as_copy,
     )
 
 

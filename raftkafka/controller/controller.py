@@ -155,6 +155,8 @@ class QuorumController:
         )
         self.elections = ElectionCounts()
         self._load_reports = LoadReports()
+        self._has_outdated_files: dict[NodeId, bool] = {}
+        """What this controller has told each broker when it last registered a new process of it."""
         self._log_reports = LogReports()
         self._balancer = Balancer(settings, self._load_reports)
         self._responses = PendingResponses()
@@ -193,6 +195,7 @@ class QuorumController:
         self._appended_offset = image.offset
         self._sessions.begin(image, now_ms, None if self._settings.like_kafka else predecessor)
         self._load_reports.begin(now_ms)
+        self._has_outdated_files.clear()
         self._balancer.begin(image, now_ms)
         self._observed.append(observed("controller-active", node=self._node_id, epoch=epoch, offset=image.offset))
         if may_be_outdated:  # This must be the first decision. Raft tells no later controller once there is one.
@@ -436,6 +439,10 @@ class QuorumController:
                 if reply.broker_epoch < 0:
                     decision = attrs.evolve(decision, reply=attrs.evolve(reply, broker_epoch=offset))
                     self._load_reports.forget(request.node_id)
+                    self._has_outdated_files[request.node_id] = reply.has_outdated_files
+                else:  # The broker may have missed the first response.
+                    has_outdated_files = self._has_outdated_files.get(request.node_id, False)
+                    decision = attrs.evolve(decision, reply=attrs.evolve(reply, has_outdated_files=has_outdated_files))
                 self._sessions.registered(request.node_id, decision.reply.broker_epoch, self._pending, now_ms)
             case UnregisterBrokerRequest():
                 self._sessions.forget(NodeId(request.broker_id))

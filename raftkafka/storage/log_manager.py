@@ -260,6 +260,12 @@ class LogManager:
         self.retention.begin()
         self._checkpoints.due_by(0)
 
+    def treat_as_copy(self) -> None:
+        """Records that the controller has found the files outdated. The next process learns that from `log-bounds` or the marker."""
+        self.verification.treat_as_copy()
+        if self._loading:
+            self._running.mark_copy()
+
     def registered(self, broker_epoch: int) -> None:
         """Records the broker epoch of this process, and writes the running marker."""
         self.broker_epoch = broker_epoch

@@ -137,3 +137,10 @@ def test_added_partition_leaves_out_the_leader_epochs_of_a_lost_one(is_outdated:
         world.commit()
     world.call(CreatePartitionsRequest(topics=[CreatePartitionsTopic(name="t", count=2, assignments=None)]))
     assert world.partition("t", 1).leader_epoch == (world.partition("t", 0).leader_epoch if is_outdated else 0)
+
+
+@pytest.mark.parametrize("is_outdated", [False, True])
+def test_response_to_a_repeated_registration_also_says_whether_the_files_are_outdated(world: World, is_outdated: bool) -> None:
+    listed_id = b"x" * 16 if is_outdated else world.image.brokers[NodeId(1)].incarnation_id
+    for _ in range(2):
+        assert world.register(1, incarnation=b"n" * 16, earlier_incarnations=(listed_id,)).has_outdated_files is is_outdated

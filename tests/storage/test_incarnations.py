@@ -12,6 +12,7 @@ from raftkafka.base.scheduler import run_to_completion
 from raftkafka.storage.directories.meta_properties import MetaProperties, write_meta_properties
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.recovery.incarnations import INCARNATIONS_FILE
+from tests.storage.log_world import KEY, produced
 from tests.storage.test_log_directories import TwoDirectories
 from tests.storage.test_log_manager import persists
 
@@ -106,3 +107,13 @@ def test_used_directory_without_the_file_lists_no_process(node: TwoDirectories) 
 def test_corrupt_file_lists_no_process(node: TwoDirectories) -> None:
     node.disk.replace_file(f"b/{INCARNATIONS_FILE}", b"\xff" * 33)
     assert node.restart().incarnations.earlier_ids == ()
+
+
+def test_outdated_files_stay_a_copy_if_the_process_exits_while_it_opens_its_logs(node: TwoDirectories) -> None:
+    node.create(KEY).append_as_leader(bytearray(produced(b"a")), leader_epoch=0, wall_ms=0)
+    shut_down(node)
+    node.disk.kill()
+    interrupted = LogManager(disk=node.disk, log_dirs=["a", "b"])
+    interrupted.identify()
+    interrupted.treat_as_copy()
+    assert node.restart().get(KEY).damage.is_unconfirmed

@@ -177,7 +177,7 @@ class LogVerification:
             log.damage.is_unconfirmed = log.bounds.end_offset > 0
 
     def treat_as_copy(self) -> None:
-        """Makes every log keep the records that diverge from its leader's, also if it is not open yet or the node restarts."""
+        """Makes every log keep the records that diverge from its leader's, also if it is not open yet."""
         self.is_copy = True
         for log in self._logs.values():
             if log.log_end_offset > 0:

@@ -129,6 +129,11 @@ class RunningMarker:
             if directory in self._markers:
                 self._write(directory, self._markers[directory])
 
+    def mark_copy(self) -> None:
+        """Makes the next process count the files as a copy, unless this one registers with all its logs open."""
+        for directory in self._directories():
+            self._write(directory, attrs.evolve(self._markers.get(directory, _Marker()), is_copy=True))
+
     def withdraw(self, *, has_recovered: bool) -> None:
         """Invalidates the marker's broker epoch, because written data may have been lost.
 

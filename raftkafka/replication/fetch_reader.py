@@ -58,7 +58,7 @@ def record_follower_progress(replicas: Replicas, fetched: FetchedPartition, now_
         if last_epoch != log.epochs.latest_epoch:  # In the latest epoch, a log can diverge only after this log's end.
             if not log.epochs.agrees_with(last_epoch, requested.fetch_offset - 1):
                 log.verify_batch(requested.fetch_offset - 1)  # The follower may have got a corrupt leader epoch from this log.
-            if not replicas.unsafe_ignore_divergence and diverging_epoch(partition, context, requested) is not None:
+            if not replicas.unsafe_ignore_divergence and diverging_epoch(replicas, partition, context, requested) is not None:
                 return None
         _check_bounds(partition, requested.fetch_offset)
         if requested.log_start_offset == NO_REPLICA:  # Such a fetch must not count, even if the replica has been added again since.
@@ -130,7 +130,7 @@ def _read(
     if offset > log.log_end_offset and (may_be_deposed or _is_out_of_sync(replicas, partition)):
         # OFFSET_OUT_OF_RANGE would make the consumer reset its position, although the leader may have committed that offset.
         raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"this replica of {partition} may lack committed records")
-    diverging = None if replicas.unsafe_ignore_divergence else diverging_epoch(partition, context, requested)
+    diverging = None if replicas.unsafe_ignore_divergence else diverging_epoch(replicas, partition, context, requested)
     if diverging is None:
         _check_bounds(partition, offset)
     result.high_watermark = high_watermark
@@ -231,7 +231,7 @@ def _check(partition: Partition, context: FetchContext, requested: FetchPartitio
     return leader
 
 
-def diverging_epoch(partition: Partition, context: FetchContext, requested: FetchPartition) -> tuple[int, int] | None:
+def diverging_epoch(replicas: Replicas, partition: Partition, context: FetchContext, requested: FetchPartition) -> tuple[int, int] | None:
     """Returns None if the fetcher's log is a prefix of this log.
 
     Otherwise returns (epoch, end offset) for the largest epoch in this log that is not above the fetcher's last fetched epoch. The fetcher
@@ -253,7 +253,10 @@ def diverging_epoch(partition: Partition, context: FetchContext, requested: Fetc
         progress = None if partition.leader is None else partition.leader.followers.get(NodeId(context.replica_id))
         has_uncommitted_tail = requested.high_watermark < requested.fetch_offset == end_offset
         # Committed records diverge only after an unclean election. The follower would keep those that this log has lost, but not deleted.
-        keeps_given_up_records = log.deleted_end_offset < end_offset < requested.high_watermark
+        registration = replicas.image.partition(partition.key)
+        is_eligible = registration is not None and registration.is_eligible(NodeId(context.replica_id))
+        may_have_missed_election = end_offset < requested.high_watermark or (end_offset == requested.high_watermark and not is_eligible)
+        keeps_given_up_records = log.deleted_end_offset < end_offset and may_have_missed_election
         # An earlier process of the follower may have had other files.
         was_verified = progress is not None and progress.broker_epoch == context.replica_epoch and progress.log_end_offset >= end_offset
         if (has_uncommitted_tail or keeps_given_up_records) and not was_verified:

@@ -253,3 +253,19 @@ def test_follower_that_has_lost_its_end_keeps_no_records_before_the_later_start_
     world.advance(1_000)
     assert world[1].values() == list("efgh")
     assert world[1].disk.exists(f"{world[1].partition().log.directory}.1-stray")
+
+
+@pytest.mark.parametrize("is_in_sync", [False, True])
+def test_follower_that_ends_at_the_later_start_of_the_leader_serves_its_records_only_if_it_is_in_sync(is_in_sync: bool) -> None:
+    """The leader can compare none of those records. An unclean election may have given them up while the follower was out of sync."""
+    world = World()
+    world.seed(1, (1, "abcd"))
+    world.seed(2, (2, "wxyz"), start_offset=4)
+    world.partition_network((1, 2))
+    world.create_topic(2, 1, isr=(2, 1) if is_in_sync else (2,), epoch=2)
+    world[1].partition().high_watermark = 4
+    world[2].partition().log.deleted_end_offset = 0
+    world.heal()
+    world.advance(1_000)
+    assert world[1].values() == list("abcdwxyz" if is_in_sync else "wxyz")
+    assert world[1].disk.exists(f"{world[1].partition().log.directory}.1-stray") is not is_in_sync

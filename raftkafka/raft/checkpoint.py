@@ -59,14 +59,6 @@ def stamp_of_directory(disk: Disk, directory: str) -> tuple[int, ...]:
     return _stamp_of(disk, f"{directory}/{INITIAL_VOTERS_FILE}") or _stamp_of(disk, f"{directory}/{STAMP_FILE}")
 
 
-def ensure_directory_stamp(disk: Disk, directory: str) -> None:
-    """Durably gives Raft's directory a stamp if it has none. If the disk rejects that, the checkpoints record none."""
-    if not stamp_of_directory(disk, directory):
-        with contextlib.suppress(DiskError):
-            disk.make_dir(directory)
-            disk.replace_file(f"{directory}/{STAMP_FILE}", b"")
-
-
 def _stamp_of(disk: Disk, path: str) -> tuple[int, ...]:
     return attrs.astuple(disk.stamp(path)) if disk.exists(path) else ()
 

@@ -26,14 +26,16 @@ Sources: "Protocol-Aware Recovery for Consensus-Based Storage" (FAST 2018) on di
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Sequence
 
 import attrs
 
 from raftkafka.base.disk import Buffer, Disk, DiskFile, FileWrite, write_new_file
+from raftkafka.base.errors import DiskError
 from raftkafka.base.ids import NodeId
 from raftkafka.raft.checkpoint import INITIAL_VOTERS_FILE as INITIAL_VOTERS_FILE
-from raftkafka.raft.checkpoint import Checkpoint, append_checkpoint, checkpoint_path, encode_checkpoint
+from raftkafka.raft.checkpoint import STAMP_FILE, Checkpoint, append_checkpoint, checkpoint_path, encode_checkpoint, stamp_of_directory
 from raftkafka.raft.effects import Snapshot
 from raftkafka.raft.frames import encode_file, encode_frame
 from raftkafka.raft.inspection import (
@@ -54,6 +56,18 @@ def encode_initial_voters(voters: VoterSet) -> bytes:
     the cluster.
     """
     return encode_file(encode_voters(voters))
+
+
+def ensure_directory_stamp(disk: Disk, directory: str) -> None:
+    """Durably gives Raft's directory a stamp if it has none. If the disk rejects that, the checkpoints record none.
+
+    Raises `NewerFormat`, without changing any file, if a newer release wrote the files.
+    """
+    if not stamp_of_directory(disk, directory):
+        with contextlib.suppress(DiskError):
+            disk.make_dir(directory)
+            inspect_files(disk, directory)
+            disk.replace_file(f"{directory}/{STAMP_FILE}", b"")
 
 
 def segment_path(directory: str, *, sequence: int, base_offset: int) -> str:

@@ -39,7 +39,7 @@ from raftkafka.broker.node_port import NodePort
 from raftkafka.broker.quorum.control_links import leads_to_controller_listener
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.operating_system import open_file_count, raise_open_file_limit
-from raftkafka.raft.checkpoint import ensure_directory_stamp
+from raftkafka.raft.store import ensure_directory_stamp
 from raftkafka.security.exchange import ClientExchange
 from raftkafka.security.listener_keys import keys_of_listener, tls_keys_of_listener
 from raftkafka.security.sasl import sasl_settings

@@ -11,12 +11,12 @@ import pytest
 from raftkafka.base.errors import DiskError
 from raftkafka.base.ids import NodeId
 from raftkafka.raft import election
-from raftkafka.raft.checkpoint import Checkpoint, encode_checkpoint, ensure_directory_stamp
+from raftkafka.raft.checkpoint import Checkpoint, encode_checkpoint
 from raftkafka.raft.consent import RecoveryPlan, plan_recovery, recover
 from raftkafka.raft.effects import LeadershipGained
 from raftkafka.raft.frames import encode_file
 from raftkafka.raft.roles import Leader
-from raftkafka.raft.store import encode_initial_voters
+from raftkafka.raft.store import encode_initial_voters, ensure_directory_stamp
 from raftkafka.simulation.disk import SimDisk
 from tests.raft.test_rejoining import LOG_DAMAGE, Cluster, drop_last_frame, last_segment, started
 

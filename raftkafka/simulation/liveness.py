@@ -169,10 +169,11 @@ class Liveness:
         is_near_loss = any(KINDS[fault.kind].loses_records and fault.end_ms + reach_ms > now_ms for fault in self.nemesis.plan.faults)
         for name in rest:
             machine = self.world.machines[name]
-            if is_near_loss or self.rng.random() < 0.5:
+            prefers_pause = is_near_loss or self.rng.random() < 0.5
+            if prefers_pause and machine.process is not None:
                 machine.pause()
             else:
-                machine.kill()
+                machine.kill()  # This also cancels the restart of a process that has halted.
 
     def _image_of_controller(self) -> MetadataImage:
         nodes = dict(running_nodes(self.world))

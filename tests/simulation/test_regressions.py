@@ -579,6 +579,7 @@ def test_regression_with_fixed_plan(name: str) -> None:
         pytest.param("restarts", 748130902, id="an ISR change that is committed together with the deletion of its topic"),
         pytest.param("search", 581050807, id="an offset commit whose batch reaches flush.messages in its middle"),
         pytest.param("search", 192298047, id="a flush of many files that begins just before its fsyncs are fast again"),
+        pytest.param("search", 413395573, id="a halted node outside the core that is about to be restarted"),
         pytest.param("search", 1338, id="the response to an ISR proposal that arrives before a raised min.insync.replicas"),
         pytest.param("search", 1344, id="a power failure just after a clean start, before the logs are ready"),
         pytest.param("search", 603746223, id="power failures of two in-sync replicas while the controller fences the third"),

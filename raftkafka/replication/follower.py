@@ -325,6 +325,9 @@ def _truncate_to_divergence(
     if offset > log.log_start_offset:
         log.verify_batch(offset)  # A corrupt header can make an earlier batch seem to have this offset.
     _truncate(replicas, partition, offset, reason="diverged")
+    if log.log_end_offset == log.log_start_offset and log.last_deleted_epoch() > leader_epoch:
+        # The deleted batches diverge too. If they stayed in the file, a recovery would take the leader's older epoch for corruption.
+        log.truncate_fully_and_start_at(log.log_start_offset, Reason.RETENTION)
     return FetchAction.MOVED
 
 

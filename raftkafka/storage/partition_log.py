@@ -295,6 +295,15 @@ class PartitionLog:
         with _DamagedOnFailure(self):
             return min(segment.find(self.log_start_offset)[1], self.log_start_offset)
 
+    def last_deleted_epoch(self) -> int:
+        """Returns the leader epoch of the batch before the log start offset, or -1 if no segment has that batch any more."""
+        offset = self.log_start_offset - 1
+        if offset < self._segments[0].base_offset:
+            return NO_EPOCH
+        with _DamagedOnFailure(self):
+            header = self._segments.at(offset).header_of(offset)
+        return NO_EPOCH if header is None else header.partition_leader_epoch
+
     @property
     def may_be_compacted(self) -> bool:
         """Whether compaction may have removed records from this log, or from another replica of its partition."""

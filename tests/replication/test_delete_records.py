@@ -269,3 +269,20 @@ def test_follower_that_ends_at_the_later_start_of_the_leader_serves_its_records_
     world.advance(1_000)
     assert world[1].values() == list("abcdwxyz" if is_in_sync else "wxyz")
     assert world[1].disk.exists(f"{world[1].partition().log.directory}.1-stray") is not is_in_sync
+
+
+@pytest.mark.parametrize("deleted_end_offset", [1, 2])
+def test_follower_keeps_no_deleted_batch_of_an_epoch_that_its_leader_lacks(deleted_end_offset: int) -> None:
+    """After an unclean election, the leader's next batch has an older epoch. A recovery would take that order for corruption."""
+    world = World()
+    world.seed(1, (2, "ab"))
+    world.seed(2, (1, "wxyz"))
+    world.partition_network((1, 2))
+    world.create_topic(2, 1, isr=(2,), epoch=3)
+    log = world[1].partition().log
+    world[1].partition().high_watermark = deleted_end_offset
+    log.advance_log_start(deleted_end_offset)
+    world.heal()
+    world.advance(1_000)
+    assert log.log_end_offset == 4
+    assert {header.partition_leader_epoch for segment in log.segments for _, header in segment.walk()} == {1}

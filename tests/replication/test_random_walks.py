@@ -90,3 +90,7 @@ def test_every_possible_pair_of_a_change_and_a_waiting_request_occurs() -> None:
 def test_the_walks_find_a_false_success_within_200_seeds(rule: Rule, report: str) -> None:
     with pytest.raises(AssertionError, match=report):
         run_all(range(SEEDS), frozenset({rule}))
+
+
+def test_deleted_batch_of_a_diverging_epoch_leaves_no_hole() -> None:
+    run_seed(956621774, NO_RULES)

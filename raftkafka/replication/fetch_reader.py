@@ -61,12 +61,14 @@ def record_follower_progress(replicas: Replicas, fetched: FetchedPartition, now_
             if not replicas.unsafe_ignore_divergence and diverging_epoch(replicas, partition, context, requested) is not None:
                 return None
         _check_bounds(partition, requested.fetch_offset)
-        if requested.log_start_offset == NO_REPLICA:  # Such a fetch must not count, even if the replica has been added again since.
-            return None
     except ApiError:
         return None
     progress = leader.followers.get(NodeId(context.replica_id))
     if progress is None:
+        return None
+    if requested.log_start_offset == NO_REPLICA:  # Such a fetch must not count, even if the replica has been added again since.
+        if last_epoch >= 0:
+            progress.compared_broker_epoch = context.replica_epoch
         return None
     # The follower has restarted since it sent this fetch, and may have lost the records that it reports.
     if 0 <= context.replica_epoch < progress.broker_epoch:
@@ -259,7 +261,8 @@ def diverging_epoch(replicas: Replicas, partition: Partition, context: FetchCont
         keeps_given_up_records = log.deleted_end_offset < end_offset and may_have_missed_election
         # An earlier process of the follower may have had other files.
         was_verified = progress is not None and progress.broker_epoch == context.replica_epoch and progress.log_end_offset >= end_offset
-        if (has_uncommitted_tail or keeps_given_up_records) and not was_verified:
+        was_compared_for_repair = progress is not None and progress.compared_broker_epoch == context.replica_epoch
+        if (has_uncommitted_tail or keeps_given_up_records) and not (was_verified or was_compared_for_repair):
             # The follower must restart its log before its fetches count. Otherwise it could be elected with records that diverge.
             raise ApiError(ErrorCode.OFFSET_OUT_OF_RANGE, f"{partition} has deleted the records that would verify the follower's log")
     return (epoch, end_offset) if epoch < last_fetched_epoch or end_offset < requested.fetch_offset else None

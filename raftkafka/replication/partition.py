@@ -207,6 +207,7 @@ class FollowerProgress:
 
     __slots__ = (
         "broker_epoch",
+        "compared_broker_epoch",
         "last_caught_up_ms",
         "last_fetch_leader_end",
         "last_fetch_ms",
@@ -220,6 +221,8 @@ class FollowerProgress:
         self.log_end_offset = UNKNOWN_OFFSET
         self.log_start_offset = UNKNOWN_OFFSET
         self.broker_epoch = -1
+        self.compared_broker_epoch: int | None = None
+        """The process whose log has matched the leader's in a fetch that does not count as progress, such as the first of a repair."""
         self.last_caught_up_ms = now_ms if in_sync else 0
         self.last_fetch_ms = 0
         self.last_fetch_leader_end = UNKNOWN_OFFSET

@@ -739,6 +739,24 @@ def test_reassignment_keeps_a_damaged_replica_that_has_records_which_the_leader_
     assert VALUES[0] in cluster.strays(2)
 
 
+def test_repair_that_truncates_at_the_later_start_of_the_leader_keeps_the_older_records() -> None:
+    cluster = DamagedCluster((1, 2), min_isr=1)
+    cluster.move_leader(2)
+    cluster.move_leader(1)
+    for node_id in (1, 2):
+        cluster.log(node_id).roll()
+    for value in VALUES[:4]:
+        cluster.produce(value)
+    cluster.stop([2, 1])
+    for index in range(3):
+        cluster.machine(1).disk.remove_externally(segment(index))
+    cluster.machine(2).disk.flip_bit(segment(3), HEADER_SIZE + 8)
+    cluster.start(1, 2, run_ms=3_000)
+    cluster.read_and_report(2)
+    cluster.wait_until_healthy()
+    assert cluster.values(2) == [*VALUES, *VALUES[:4]]
+
+
 def test_reassignment_keeps_an_offline_log() -> None:
     cluster = DamagedCluster((1, 2), min_isr=1)
     cluster.stop([2, 1])

@@ -87,6 +87,7 @@ class FetchedPartition:
             or result.last_stable_offset != self.sent_last_stable_offset
             or result.preferred_read_replica != -1
             or result.diverging_epoch is not None
+            or result.snapshot_id is not None  # The log starts later. No request shows whether the follower has learned that.
         )
 
     def mark_sent(self, result: FetchPartitionResult) -> None:

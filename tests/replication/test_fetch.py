@@ -375,6 +375,15 @@ def test_session_by_name_follows_a_recreated_topic() -> None:
     assert (second.result.error_code, second.result.high_watermark) == (0, 0)
 
 
+def test_session_repeats_that_the_leader_starts_later() -> None:
+    """The follower discards a response if its leader epoch has risen meanwhile. It would then delete the old records when it is removed."""
+    fetched = FetchedPartition(None, (b"", 0), FetchPartition(None, b"", 0, 5, 1_000))
+    offsets = {"high_watermark": 5, "last_stable_offset": 5, "log_start_offset": 0}
+    fetched.mark_sent(FetchPartitionResult(None, b"", 0, snapshot_id=(3, -1), **offsets))
+    assert fetched.must_include(FetchPartitionResult(None, b"", 0, snapshot_id=(3, -1), **offsets))
+    assert not fetched.must_include(FetchPartitionResult(None, b"", 0, **offsets))
+
+
 def test_session_sends_a_partition_again_after_a_diverging_epoch() -> None:
     """That response does not say where the leader's log starts. The follower's next request reports a current high watermark."""
     fetched = FetchedPartition(None, (b"", 0), FetchPartition(None, b"", 0, 5, 1_000))

@@ -240,4 +240,4 @@ def test_copy_of_a_running_node_keeps_an_abort_whose_marker_is_after_its_end(nod
     replace_directory(node)
     restored = node.start().create(KEY, "events", SMALL, 0)
     assert [entry.producer_id for entry in lost_aborts(restored)] == [7]
-    assert restored.damage.expected_end_offset == log.log_end_offset
+    assert restored.damage.expected_end_offset == restored.log_end_offset, "it needs `accept_end`, but reports no lost offsets"

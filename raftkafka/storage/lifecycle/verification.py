@@ -295,7 +295,9 @@ class LogVerification:
             return f"the log ends in leader epoch {log.last_record_epoch} instead of {expected.bounds.last_epoch}"
         aborts = log.segments.active.transaction_index.entries
         if aborts and aborts[-1].last_offset >= log.log_end_offset:
-            log.damage.expect_end(LogBounds(end_offset=aborts[-1].last_offset + 1, last_epoch=max(log.last_record_epoch, 0)))
+            # A backup of a running node is expected to end early. It only needs the markers again, and its partition does not wait.
+            end_offset = log.log_end_offset if self.is_live_copy else aborts[-1].last_offset + 1
+            log.damage.expect_end(LogBounds(end_offset=end_offset, last_epoch=max(log.last_record_epoch, 0)))
             return f"the log ends at offset {log.log_end_offset}, but had an abort marker at offset {aborts[-1].last_offset}"
         # A kill can leave one append unrecorded, but that needs no scan.
         if expected.knows_end and log.damage.is_unconfirmed and 0 < expected.bounds.end_offset < log.log_end_offset:

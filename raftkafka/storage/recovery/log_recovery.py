@@ -314,8 +314,8 @@ class _Opening:
         end_offset = max(log.log_end_offset, expected.bounds.end_offset if expected.knows_start else 0)
         if expected.may_be_torn:
             end_offset = min(end_offset, self.recovery_point)
-        elif not expected.knows_end:
-            return self._aborts  # They are the only evidence that the log was longer.
+        elif not expected.knows_end:  # Nothing else shows that a transaction of this log was aborted after its end.
+            return [entry for entry in self._aborts if entry.last_offset < end_offset or entry.first_offset < log.log_end_offset]
         elif clean and log.log_end_offset > expected.bounds.end_offset:
             return self._aborts  # These are the files of another log. After a kill, an unfinished truncation would look the same.
         return [entry for entry in self._aborts if entry.last_offset < end_offset]

@@ -320,3 +320,7 @@ def test_follower_gets_past_a_batch_whose_length_has_grown_under_the_running_lea
     corruption = Damage(node_id=1, operation=Operation.FLIP_HEADER_BIT, place=Place.SEGMENT, which=0.999, where=0.9900405)
     finished = run(Write(batch_count=2), shut_down(2), Action.WAIT_UNTIL_HEALTHY, Write(batch_count=2), corruption, start(2))
     assert any("(its byte 10)" in line for line in finished.story) and not finished.consents
+
+
+def test_live_backup_with_an_abort_after_its_end_does_not_delay_an_intact_replica() -> None:
+    run_seed(636617126, frozenset())

@@ -51,7 +51,7 @@ def test_retention_may_delete_diverging_records_between_an_unclean_election_and_
     run_seed(603746381, NO_RULES)
 
 
-@pytest.mark.parametrize("seed", [945763956, 192298276])
+@pytest.mark.parametrize("seed", [945763956, 192298276, 636617295])
 def test_earlier_log_of_a_replica_may_return_with_its_failed_directory(seed: int) -> None:
     run_seed(seed, NO_RULES)
 

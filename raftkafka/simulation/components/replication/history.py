@@ -71,7 +71,11 @@ class History:
     def opened(self, node_id: int, log: PartitionLog) -> None:
         """Adopts the content of a log that was just created or recovered."""
         full = (self.logs[node_id] + [None] * log.log_end_offset)[: log.log_end_offset]
-        for entry in stored_entries(log):
+        stored = stored_entries(log)
+        if stored:  # An earlier log may return with its directory. What it has compacted or deleted came from its last record's leader.
+            leaders = self._leader_logs[stored[-1].leader_epoch][: stored[-1].offset]
+            full[: len(leaders)] = [own or entry for own, entry in zip(full, leaders, strict=False)]
+        for entry in stored:
             full[entry.offset] = entry
         self._replace(node_id, full)
 

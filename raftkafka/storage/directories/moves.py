@@ -95,11 +95,11 @@ class LogMoves:
         self._next_ms = min(self._next_ms, self._end_of_wait_ms())
 
     def begin(self, log: PartitionLog, target: LogDirectory) -> LogMove:
-        """Starts copying a log. Raises `DiskError` if the target directory fails."""
+        """Starts copying a log. Raises `DiskError` if either directory fails."""
+        before = read_generation(self._disk, log.directory)
         path = target.file(unique_name(f"{log.topic}-{log.partition}", FUTURE_SUFFIX, self._rng))
         self._disk.make_dir(path)
         write_new_file(self._disk, f"{path}/{PARTITION_METADATA_FILE}", encode_partition_metadata(log.topic_id))
-        before = read_generation(self._disk, log.directory)
         generation = before._replace(moves=before.moves + 1)
         generation_path = write_generation(self._disk, path, generation)
         copy = PartitionLog(

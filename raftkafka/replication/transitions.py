@@ -227,6 +227,8 @@ class Transitions:
         if partition.refetch is not None and partition.refetch.awaits_consent:
             new_epoch = new_epoch or (self._replicas.node_id, Mark.MAY_SET_ASIDE) in registration.marks
         partition.is_leaving = self._replicas.node_id not in registration.replicas
+        if registration.leader_epoch > partition.leader_epoch + 1:  # The leader may have followed one that has deleted more.
+            partition.leader_deleted_end_offset = UNKNOWN_OFFSET
         partition.leader_epoch = registration.leader_epoch
         self._accept_losses(partition, registration)
         if registration.elr:  # It may follow from a higher minimum, under which the high watermark must stop before `_configure` runs.

@@ -286,3 +286,23 @@ def test_follower_keeps_no_deleted_batch_of_an_epoch_that_its_leader_lacks(delet
     world.advance(1_000)
     assert log.log_end_offset == 4
     assert {header.partition_leader_epoch for segment in log.segments for _, header in segment.walk()} == {1}
+
+
+def test_follower_that_has_missed_a_leader_change_keeps_its_restored_segments() -> None:
+    """Its leader has adopted a later start from the leader in between, which is no new deletion."""
+    world = World()
+    for node_id in (1, 2, 3):
+        world.seed(node_id, (0, "abcdef"))
+    world.create_topic(1, 2, 3)
+    world.advance(1_000)
+    world[3].partition().log.damage.is_restored = True
+    world.metadata_delayed.add(3)
+    world.elect(2, isr=(1, 2))
+    world[2].partition().log.advance_log_start(4)
+    world.advance(1_000)
+    world.elect(1, isr=(1, 2))
+    world.records_per_image = 10
+    world.metadata_delayed.clear()
+    world.publish()
+    world.advance(1_000)
+    assert (world[1].values(), world[3].values()) == (list("ef"), list("abcdef"))

@@ -325,7 +325,7 @@ class LogManager:
             except DiskError as error:
                 if not self.placement.several:
                     raise
-                self._directory_failed(directory, str(error))
+                self._directory_failed(self.placement.named_by(error) or directory, str(error))
                 continue
             if not is_new:
                 log.damage.expect_end(former_bounds)
@@ -396,11 +396,7 @@ class LogManager:
         found = self._take_out(key)
         if found is not None:
             log, directory = found
-            try:
-                self._removal.set_aside(directory, log.directory.rpartition("/")[2], f"{log.topic}-{log.partition}", why=why)
-            except DiskError as error:
-                self._emit(observed("log-not-marked-stray", directory=log.directory, reason=str(error)))
-            else:
+            if self._removal.try_set_aside(directory, log.directory.rpartition("/")[2], f"{log.topic}-{log.partition}", why=why):
                 self._checkpoints.due_by(now_ms)
             self.verification.forget(directory, log)
 

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.base.errors import ApiError, DiskError, ErrorCode
 from raftkafka.base.ids import LOST_DIRECTORY_ID, NO_DIRECTORY_ID, DirectoryId, PartitionKey, TopicPartition
 from raftkafka.storage.directories.log_directory import LogDirectory
 
@@ -54,9 +54,12 @@ class LogPlacement:
         """Returns the directory with this path, or None."""
         return next((directory for directory in self.directories if directory.path == path), None)
 
-    def containing(self, path: str) -> LogDirectory | None:
-        """Returns the directory that contains this path, or None."""
-        return next((directory for directory in self.directories if path.startswith(f"{directory.path}/")), None)
+    def named_by(self, error: BaseException | None) -> LogDirectory | None:
+        """Returns the directory in which a disk operation has failed, or None. Only that one may go offline because of the error."""
+        if not isinstance(error, DiskError):
+            return None if error is None else self.named_by(error.__cause__)
+        containing = [directory for directory in self.directories if f"{error.path}/".startswith(f"{directory.path}/")]
+        return max(containing, key=lambda directory: len(directory.path), default=None)  # A disk may be mounted inside another one.
 
     def of(self, key: PartitionKey) -> LogDirectory:
         """Returns the directory of an existing log."""

@@ -130,10 +130,7 @@ class LogRelocation:
 
     def _keep(self, move: LogMove, *, why: str) -> None:
         move.copy.close_files()
-        try:
-            self._removal.set_aside(move.target, move.copy.directory.rpartition("/")[2], str(move.place), why=why)
-        except DiskError as error:
-            self._observe(observed("log-not-marked-stray", directory=move.copy.directory, reason=str(error)))
+        self._removal.try_set_aside(move.target, move.copy.directory.rpartition("/")[2], str(move.place), why=why)
 
     def forget(self, key: PartitionKey) -> None:
         """Cancels the move of a deleted log."""
@@ -159,7 +156,7 @@ class LogRelocation:
             if is_copied:
                 self._removal.schedule(old.directory, old.path, old.name, Reason.COPY, due_ms=now_ms + delete_delay_ms)
             else:
-                self._removal.set_aside(old.directory, old.name, old.name, why="the partition has a newer log in another directory")
+                self._removal.try_set_aside(old.directory, old.name, old.name, why="the partition has a newer log in another directory")
         for damaged in [move for move in self._moves if move.log.damage.is_in_doubt]:
             self._moves.end(damaged)
             self._keep(damaged, why="the source log of the move is damaged")
@@ -185,8 +182,7 @@ class LogRelocation:
 
     def _failed(self, error: ApiError | DiskError, target: LogDirectory) -> None:
         """Takes offline the directory that the error names, or the target directory if it names none."""
-        named = self._placement.containing(error.path) if isinstance(error, DiskError) else None
-        self._directory_failed(named or target, str(error))
+        self._directory_failed(self._placement.named_by(error) or target, str(error))
 
     def _replace(self, move: LogMove) -> None:
         """Replaces the log with its copy."""

@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from raftkafka.base.disk import Disk
-from raftkafka.base.errors import DiskError
+from raftkafka.base.errors import ApiError, DiskError
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.base.rules import Rules
 from raftkafka.base.scheduler import run_to_completion
@@ -67,13 +67,13 @@ def replace_log(
         if moved.damage.needs_scan or _summary(moved) != _summary(copy):
             moved.close_files()
             raise DiskError(path, "the files of the copy have changed during the move")
-    except DiskError:
+        moved.set_durable_before(min(log.recovery_point, copy.recovery_point))  # A power failure may still undo the rename.
+        moved.take_over(log)
+    except (ApiError, DiskError):
         replace_generation(disk, log.directory, move.generation._replace(moves=move.generation.moves + 1))
         raise
     finally:
         target.drop(copy)
-    moved.set_durable_before(min(log.recovery_point, copy.recovery_point))  # A power failure may still undo the rename.
-    moved.take_over(log)
     return moved
 
 

@@ -68,6 +68,15 @@ class LogRemoval:
             self._disk.rename(path, new_path)
             self._observe(observed("log-marked-stray", directory=path, new_name=new_path, why=why))
 
+    def try_set_aside(self, directory: LogDirectory, name: str, place: str, *, why: str) -> bool:
+        """Like `set_aside`, but logs a disk error and returns False. The next start then finds the directory again."""
+        try:
+            self.set_aside(directory, name, place, why=why)
+        except DiskError as error:
+            self._observe(observed("log-not-marked-stray", directory=directory.file(name), reason=str(error)))
+            return False
+        return True
+
     def next_deadline_ms(self) -> int:
         """Returns when `tick` must be called next."""
         return self._due[0][0] if self._due else NEVER_MS

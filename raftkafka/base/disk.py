@@ -96,7 +96,8 @@ class Disk(Protocol):
     def map_words(self, path: str) -> MappedWords:
         """Maps an existing file into memory, at its current size. The mapping ends when nothing refers to it."""
 
-    def exists(self, path: str) -> bool: ...
+    def exists(self, path: str) -> bool:
+        """Returns whether the path exists. Raises `DiskError` if the disk has failed, because the file may still be there."""
 
     def stamp(self, path: str) -> FileStamp:
         """Returns the stamp of an existing file."""

@@ -245,13 +245,14 @@ class PosixDisk:
             return memoryview(mmap.mmap(file.fileno(), 0)).cast("Q")
 
     def exists(self, path: str) -> bool:
+        self.raise_if_failed(path)
         try:
             os.lstat(self.absolute(path))
         except OSError as error:
             if error.errno in _UNREACHABLE_PATH_ERRORS:
                 return False
             raise _disk_error(path, error) from error  # The caller would skip a file that is still there.
-        return not (self._failing and self._fails(path))
+        return True
 
     def stamp(self, path: str) -> FileStamp:
         with self._accessing(path) as absolute:

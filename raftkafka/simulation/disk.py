@@ -308,7 +308,8 @@ class SimDisk:
         return _MappedContent(self._file(path))
 
     def exists(self, path: str) -> bool:
-        return self._find(path) is not None and not self._fails(path)
+        self.raise_if_failed(path)
+        return self._find(path) is not None
 
     def stamp(self, path: str) -> FileStamp:
         """Returns the stamp of a file. No inode is reused, and only external changes advance the change time."""

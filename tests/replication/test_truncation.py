@@ -6,10 +6,11 @@ A log is written as epochs with one letter per record: `(1, "ab"), (3, "c")` mea
 from __future__ import annotations
 
 import contextlib
+from unittest.mock import Mock
 
 import pytest
 
-from raftkafka.base.errors import ApiError
+from raftkafka.base.errors import ApiError, DiskError
 from raftkafka.metadata.records import PartitionChangeRecord
 from raftkafka.protocol.fetch_codec import FetchPartitionResult
 from raftkafka.replication.follower import FetchAction, apply_fetched
@@ -249,14 +250,14 @@ def test_follower_that_has_compacted_with_records_of_an_accepted_hole_starts_ane
     assert follower.log.log_end_offset == end_offset
 
 
-def test_high_watermark_stays_within_the_log_if_the_disk_fails_during_a_truncation() -> None:
+def test_high_watermark_stays_within_the_log_if_the_disk_fails_during_a_truncation(monkeypatch: pytest.MonkeyPatch) -> None:
     world = World(nodes=2)
     world.seed(1, (3, "cd"))
     world.seed(2, (1, "xy"))
     world.create_topic(1, 2, isr=(1,), epoch=9)
     follower = world[2].partition()
     follower.high_watermark = 2
-    world[2].disk.failing = ("data/events-0",)
+    monkeypatch.setattr(world[2].disk, "delete", Mock(side_effect=DiskError("data/events-0", "input/output error")))
     world.advance(SETTLE_MS)
     assert follower.log.offline_reason is not None
     assert follower.high_watermark == follower.log.log_end_offset == 0

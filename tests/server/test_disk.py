@@ -256,6 +256,7 @@ def test_injected_failure_affects_only_its_directory(disk: PosixDisk) -> None:
         lambda: bad.append([b"x"]),
         lambda: bad.read(0, 1),
         lambda: disk.open("bad/file"),
+        lambda: disk.exists("bad/file"),
         lambda: disk.list_dir("bad"),
         lambda: disk.replace_file("bad/small", b""),
         lambda: disk.rename("good/file", "bad/file"),
@@ -264,7 +265,6 @@ def test_injected_failure_affects_only_its_directory(disk: PosixDisk) -> None:
     ):
         with pytest.raises(DiskError, match="injected fault"):
             refused()
-    assert not disk.exists("bad/file")
     good.append([b"y"])
     total_bytes, usable_bytes = disk.space("good")
     assert total_bytes >= usable_bytes > 0

@@ -18,8 +18,8 @@ from tests.storage.test_log_manager import OTHER_KEY, persists
 class TwoDirectories:
     """A restartable node with the log directories a and b."""
 
-    def __init__(self) -> None:
-        self.disk = SimDisk()
+    def __init__(self, disk: SimDisk | None = None) -> None:
+        self.disk = disk or SimDisk()
         for number, path in enumerate("ab"):
             meta = MetaProperties(node_id=NodeId(1), directory_id=DirectoryId(bytes([number + 1]) * 16), cluster_id="c")
             write_meta_properties(self.disk, path, meta)
@@ -113,7 +113,6 @@ def test_unreadable_source_does_not_fail_the_target_directory() -> None:
     node = TwoDirectories()
     where = node.create(KEY).directory[0]
     node.disk.failing = (where,)
-    node.disk.exists = lambda path: True  # type: ignore[method-assign]  # The node still believes that the files exist.
     with pytest.raises(ApiError):
         node.manager.move(TopicPartition("events", 0), "b" if where == "a" else "a")
     assert [each.path for each in node.manager.placement.directories if each.offline_reason is not None] == [where]

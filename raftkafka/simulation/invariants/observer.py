@@ -220,8 +220,8 @@ class Invariants:
             seen.ended = True
             seen.raft.ended()
             seen.replicas.ended()
-            directories = seen.node.components.logs.placement.directories
-            self._left_log_bounds[machine.name] = all(machine.disk.exists(directory.file(BOUNDS_FILE)) for directory in directories)
+            paths = [directory.file(BOUNDS_FILE) for directory in seen.node.components.logs.placement.directories]
+            self._left_log_bounds[machine.name] = not machine.disk.failing and all(map(machine.disk.exists, paths))
         losses = self._losses.get(machine.name, 0)
         if machine.loss_count == losses:
             return

@@ -161,14 +161,10 @@ def finding_replaced(
 
 
 def read_generation(disk: Disk, directory: str) -> Generation:
-    """Returns the generation of the log in this directory, or the lowest generation if the file is missing or corrupt.
-
-    Raises `DiskError` if the disk has failed. `Disk.exists` hides an injected failure, and a copy would then rank below its source.
-    """
-    if GENERATION_FILE not in disk.list_dir(directory):
-        return Generation()
+    """Returns the generation of the log in this directory, or the lowest generation if the file is missing or corrupt."""
+    path = f"{directory}/{GENERATION_FILE}"
     try:
-        broker_epoch, moves = disk.read_file(f"{directory}/{GENERATION_FILE}").split()
+        broker_epoch, moves = disk.read_file(path).split() if disk.exists(path) else (b"-1", b"0")
         return Generation(int(broker_epoch), int(moves))
     except ValueError:
         return Generation()

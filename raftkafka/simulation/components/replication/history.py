@@ -58,6 +58,10 @@ class History:
         self.logs: dict[int, FullLog] = defaultdict(list)
         """The full log of each broker. Only a leader extends its list in place, so `_leader_logs` can share it."""
         self.highest_log_start: dict[int, int] = defaultdict(int)
+        self.deleted_end_offset = 0
+        """The highest offset up to which retention or DeleteRecords has deleted records. An operator's removal of files does not count."""
+        self.restored: set[int] = set()
+        """The replicas on which an operator has put segments back since the last such deletion."""
         self.electable: frozenset[int] = frozenset()
         self._leader_logs: dict[int, FullLog] = {}
         self._holders: dict[Entry | None, set[int]] = defaultdict(set)
@@ -100,6 +104,11 @@ class History:
         """Handles a follower that adopts its leader's log start offset. The leader's deleted records replace its own."""
         self._replace(node_id, self._leader_logs[leader_epoch][:start_offset] + self.logs[node_id][start_offset:])
 
+    def deleted(self, end_offset: int) -> None:
+        """Handles a deletion by retention or DeleteRecords."""
+        self.deleted_end_offset = max(self.deleted_end_offset, end_offset)
+        self.restored.clear()
+
     def _replace(self, node_id: int, full: FullLog) -> None:
         self.logs[node_id] = full
         for entry in full:
@@ -132,7 +141,7 @@ class History:
         own = self.entry(node_id, entry.offset)
         # A follower also keeps its diverging records if it or the leader has deleted those offsets before its first fetch compares them.
         is_from_before_loss = own is not None and own.leader_epoch < self._first_epoch_after_loss
-        is_deleted = entry.offset < max(self.highest_log_start.values(), default=0)
+        is_deleted = entry.offset < self.deleted_end_offset
         if own is None and entry.offset < len(self.logs[node_id]):  # The log was opened without it, so it must be deleted elsewhere too.
             return is_skipped or any(entry.offset < start for other, start in self.highest_log_start.items() if other != node_id)
         return own == entry or is_skipped or (is_from_before_loss and is_deleted)
@@ -158,6 +167,14 @@ class History:
         for node_id in self.electable:
             for entry in self._reported:
                 assert self._has(node_id, entry), f"D1, D2: the electable replica {node_id} lacks the committed {entry}"
+
+    def check_removal(self, node_id: int, offsets: range, *, leader_id: int, leader_epoch: int) -> None:
+        """Checks that a follower keeps the records that an operator has removed from its leader, or has put back on the follower."""
+        start_offset = 0 if node_id in self.restored else self.deleted_end_offset
+        leaders = self._leader_logs[leader_epoch][start_offset : self.highest_log_start[leader_id]]
+        for entry in filter(None, leaders):
+            is_deleted = entry.offset in offsets and entry == self.entry(node_id, entry.offset)
+            assert not is_deleted, f"broker {node_id} deletes {entry}, only because its leader starts later"
 
     def check_log(self, node_id: int, log: PartitionLog, *, is_compacted: bool) -> None:
         """Checks that a log has the records of its full log, and that these are the records of the leader that wrote the last one."""

@@ -23,10 +23,13 @@ from raftkafka.config.topic import NO_LIMIT, LogConfig
 from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC
 from raftkafka.metadata.image import PartitionRegistration
 from raftkafka.metadata.records import PartitionChangeRecord
+from raftkafka.replication.partition import Partition
 from raftkafka.simulation.codecs import deterministic_codecs
+from raftkafka.simulation.components.replication import segment_files
 from raftkafka.simulation.components.replication.walk_clients import Clients
 from raftkafka.simulation.components.replication.watched_world import DIRECTORIES, MIN_ISR, TIMEOUT_MS, Broker, WatchedWorld
 from raftkafka.simulation.components.replication.world import SETTINGS, TOPIC
+from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.limits import draw_limits, shrunk_limits
 
 NODES = (NodeId(1), NodeId(2), NodeId(3))
@@ -63,6 +66,8 @@ class Walk:
         """Steps that belong together. Random steps still come between them."""
         self._topic_numbers = itertools.count(1)
         self.may_elect_uncleanly = rng.random() < 0.5
+        # A generator of its own leaves the other walks as they are. The manual forbids this for compacted topics.
+        changes_segments = not log_config.compact and random.Random(f"{seed}/operator").random() < 0.5
         faults: dict[Callable[[], None], int] = {
             self.kill: 1,
             self.fence: 1,
@@ -87,6 +92,8 @@ class Walk:
             self.verify: 2,
             self.restart: 3,
             self.heal: 7,
+            self.free_disk: 8 * changes_segments,
+            self.undo_deletion: 8 * (changes_segments and not self.may_elect_uncleanly),
             **{fault: weight * rng.choice((0, 1, 2)) for fault, weight in faults.items()},
         }
 
@@ -146,6 +153,12 @@ class Walk:
             if rng.random() < share:
                 send(broker, key)
 
+    def produce(self) -> None:
+        broker, key = self.world.brokers.get(self.registration(TOPIC).leader), self.keys[TOPIC]
+        if broker in self.world.running() and broker.leads(key):
+            for _ in range(self.rng.randint(1, 4)):
+                self.clients.produce(broker, key)
+
     def delete_committed(self, topic: str) -> None:
         broker, key = self.world.brokers.get(self.registration(topic).leader), self.keys[topic]
         if broker in self.world.running() and broker.leads(key):
@@ -186,9 +199,20 @@ class Walk:
 
     def kill(self) -> None:
         if len(self.world.down) < 2:
-            node_id = self.any_broker().node_id
-            self.world.stop(node_id)
-            self.take_out(node_id)
+            self.stop(self.any_broker().node_id)
+
+    def checkpoint_and_kill(self, node_id: NodeId) -> None:
+        """Kills a broker just after it has stored its high watermarks. The next process then knows which of its records were committed."""
+        if node_id not in self.world.down and len(self.world.down) < 2:
+            broker = self.world.brokers[node_id]
+            broker.node.logs.checkpoint({key: partition.high_watermark for key, partition in broker.node.manager.hosted.items()})
+            broker.run_storage()
+            broker.run_storage()
+            self.stop(node_id)
+
+    def stop(self, node_id: NodeId) -> None:
+        self.world.stop(node_id)
+        self.take_out(node_id)
 
     def restart(self) -> None:
         """Starts a broker again. After a power failure it is not eligible, and if it was the last eligible one, records may be lost."""
@@ -324,10 +348,82 @@ class Walk:
             broker.has_session = True
             broker.tick()
             if any(directory.offline_reason for directory in broker.node.logs.placement.directories) and len(world.down) < 2:
-                world.stop(broker.node_id)
-                self.take_out(broker.node_id)
+                self.stop(broker.node_id)
             elif not self.is_active(broker.node_id):
                 world.fence(broker.node_id, fenced=False)
+        self.elect_where_leaderless()
+
+    # An operator's changes of segment files.
+
+    def free_disk(self) -> None:
+        """Plans to remove the oldest segments of a replica, which then leads.
+
+        Another replica often returns only after that. It has missed some records, and perhaps an unclean election that gave up its own.
+        """
+        if self.plan:
+            return
+        rng = self.rng
+        node_id, absent = rng.sample(NODES, 2)
+        kill_absent = partial(self.checkpoint_and_kill, absent)
+        if self.may_elect_uncleanly and rng.random() < 0.7:
+            self.plan += [partial(self.take_out, node_id), partial(self.isolate, node_id), *self.writes(), kill_absent]
+            self.plan += [partial(self.elect_uncleanly, TOPIC), self.heal, self.run_briefly]
+        elif rng.random() < 0.7:
+            self.plan += [*self.writes(), *[self.produce] * rng.randint(0, 1), kill_absent]
+        remove = partial(self.restart_with_change, node_id, partial(segment_files.remove_oldest, rng=rng))
+        self.plan += [*self.writes(), remove, self.run_briefly, self.run_briefly]
+        self.plan += [partial(self.prefer, node_id), self.restart, self.heal, self.run_briefly]
+
+    def undo_deletion(self) -> None:
+        """Plans to delete records and to put their segments back on one replica, which then misses some leader changes.
+
+        A second deletion may reach only the leader of that time, so that the other replicas start at different offsets.
+        """
+        if self.plan:
+            return
+        rng, key = self.rng, self.keys[TOPIC]
+        node_id, first, second = rng.sample(NODES, 3)
+        backup: segment_files.Backup = {}
+
+        def back_up() -> None:
+            if (partition := self.usable_replica(node_id)) is not None:
+                backup.update(segment_files.committed_segments(self.world[node_id].disk, partition))
+
+        def put_back(disk: SimDisk, partition: Partition) -> None:
+            if partition.key == key and segment_files.put_back(disk, partition.log.directory, backup):
+                self.world.histories[key].restored.add(node_id)
+
+        delete = partial(self.delete_committed, TOPIC)
+        self.plan += [*self.writes(), *self.writes(), back_up, delete, self.run_briefly, self.run_briefly, self.run_briefly]
+        if rng.random() < 0.5:
+            self.plan += [partial(self.prefer, second), *self.writes(), partial(self.isolate, second), delete]
+            self.plan += [partial(self.prefer, first), self.heal]
+        self.plan += [partial(self.restart_with_change, node_id, put_back), self.run_briefly, partial(self.isolate, node_id)]
+        for leader in (second, first)[: rng.randint(1, 2)]:
+            self.plan += [partial(self.prefer, leader), self.run_briefly]
+        self.plan += [self.heal, self.run_briefly]
+
+    def writes(self) -> list[Callable[[], None]]:
+        """Returns steps that usually commit one or two segments of records."""
+        return [self.produce, self.run_briefly, self.run_briefly] * self.rng.randint(1, 2)
+
+    def usable_replica(self, node_id: NodeId) -> Partition | None:
+        """Returns a running broker's replica of the ordinary topic, or None if it has none that is online."""
+        node = self.world[node_id]
+        partition = node.manager.partition(self.keys[TOPIC])
+        if node_id in self.world.down or node.disk.failing or partition is None or partition.log.offline_reason is not None:
+            return None
+        return partition
+
+    def restart_with_change(self, node_id: NodeId, change: Callable[[SimDisk, Partition], None]) -> None:
+        """Restarts a broker, and changes the files of its replica while it is down."""
+        partition = self.usable_replica(node_id)
+        if partition is None:
+            return
+        self.stop(node_id)
+        change(self.world[node_id].disk, partition)
+        self.world.metadata_delayed.discard(node_id)
+        self.world.restart(node_id)
         self.elect_where_leaderless()
 
     # The controller.
@@ -384,6 +480,10 @@ class Walk:
         if isr := self.registration(topic).isr:
             self.change(topic, leader=self.rng.choice(isr))
 
+    def prefer(self, node_id: NodeId) -> None:
+        if node_id in self.registration(TOPIC).isr:
+            self.change(TOPIC, leader=node_id)
+
     def elect_uncleanly(self, topic: str) -> None:
         """Elects a replica that may lack committed records, as if all the others had been fenced."""
         key, registration = self.keys[topic], self.registration(topic)
@@ -434,8 +534,7 @@ class Walk:
         self.slow_disks = set()
         for broker in world.running():
             if broker.node.disk.failing:
-                world.stop(broker.node_id)
-                self.take_out(broker.node_id)
+                self.stop(broker.node_id)
         while world.down:
             self.restart()
         self.heal()

@@ -34,6 +34,7 @@ from raftkafka.simulation.components.replication.history import Entry, History, 
 from raftkafka.simulation.components.replication.pairs import IMPOSSIBLE, Change, Pair, Waiter
 from raftkafka.simulation.components.replication.world import Node, World
 from raftkafka.storage.partition_log import PartitionLog
+from raftkafka.storage.removal import StrayLog
 
 DIRECTORIES = ("one", "two")
 MIN_ISR = 2
@@ -334,15 +335,31 @@ class Broker:
             if is_changing:
                 return method(*arguments, **options)
             is_changing, start_offset, end_offset = True, log.log_start_offset, log.log_end_offset
+            deleted_end_offset = log.deleted_end_offset
             try:
                 return method(*arguments, **options)
             finally:
                 is_changing = False
+                if not any(isinstance(argument, StrayLog) for argument in arguments):
+                    self._check_deletion(log, name, start_offset, end_offset, old_deleted_end=deleted_end_offset)
                 if (change := self._record(log, name, arguments[0], start_offset, end_offset)) is not None:
                     self._changed(log.key, change)
 
         for name in CHANGING_METHODS:
             setattr(log, name, partial(call, name, getattr(log, name)))
+
+    def _check_deletion(self, log: PartitionLog, method: str, old_start: int, old_end: int, *, old_deleted_end: int) -> None:
+        """Checks the records that a call has deleted at either end of a log. Only retention and DeleteRecords may delete new ones."""
+        history, partition = self.world.histories[log.key], self.node.manager.partition(log.key)
+        if partition is None:
+            return
+        if method == "retention" or partition.leader is not None:
+            if log.deleted_end_offset > old_deleted_end:
+                history.deleted(log.deleted_end_offset)
+            return
+        for offsets in (range(old_start, min(log.log_start_offset, old_end)), range(max(log.log_end_offset, old_start), old_end)):
+            if offsets:
+                history.check_removal(self.node_id, offsets, leader_id=partition.leader_id, leader_epoch=partition.leader_epoch)
 
     def _record(self, log: PartitionLog, method: str, argument: Any, old_start: int, old_end: int) -> Change | None:
         """Applies the effect of a call to the history, and returns the change, if the call has caused one."""

@@ -6,7 +6,7 @@ import shlex
 from collections.abc import Mapping, Sequence
 
 from raftkafka.base.advice import own_name
-from raftkafka.base.ids import NodeId, PartitionKey, TopicId
+from raftkafka.base.ids import INTERNAL_TOPICS, NodeId, PartitionKey, TopicId
 from raftkafka.cluster.hints import MAX_LISTED, counted, listed
 from raftkafka.cluster.layout import ClusterLayout
 from raftkafka.cluster.security.securing import admin_access
@@ -31,8 +31,9 @@ _OPEN_TRANSACTIONS = (
 )
 _COORDINATOR_LOSS = (
     "A transaction that its coordinator forgets can get the outcome of its producer's previous transaction, even if that was a commit.\n"
-    "Otherwise it stays open, and blocks read_committed consumers. After the election, find the open transactions with\n"
-    "`kafka-transactions find-hanging --broker-id NODE`, and end them with `kafka-transactions abort`."
+    "Otherwise it stays open until that producer's next commit or abort decides it, and blocks read_committed consumers.\n"
+    "After the election, find the open transactions with `kafka-transactions find-hanging --broker-id NODE`, and end them with\n"
+    "`kafka-transactions abort`."
 )
 
 
@@ -55,6 +56,8 @@ def holes_report(view: ClusterView, logs: Logs, *, everything: bool) -> str:
             lines.append(f"warning: {partition.id}: node {node_id} cannot read {_ranges(log.holes, everything=everything)}.")
         if damaged and partition.leader_id >= 0:
             lines[-1] += f" {_prospect(view, partition, damaged)}"
+        if partition.leader_id in damaged and partition.topic in INTERNAL_TOPICS and len(partition.replicas) > 1:
+            lines[-1] += " Its coordinator cannot load the partition until the records are back or you accept their loss."
     return "\n".join(_bounded(lines, everything=everything))
 
 

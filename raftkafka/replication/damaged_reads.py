@@ -66,11 +66,16 @@ def read_for_consumer(
 
 
 def read_for_coordinator(replicas: Replicas, partition: Partition, offset: int, *, max_bytes: int) -> LogRead:
-    """Like `read_for_consumer`, but also waits for an intact replica that is down. Lost coordinator state would affect other partitions."""
+    """Like `PartitionLog.read`, but the only replica of a partition reads what a consumer gets.
+
+    Any other replica, even a damaged one, may have the records of a hole. So the coordinator waits for a repair or for the operator's
+    consent, because nobody can undo what it does without them, such as the abort of a committed transaction.
+    """
     log = partition.log
-    if _intact_replicas(replicas, partition) or not log.damage.is_damaged:
-        return log.read(offset, max_bytes=max_bytes, verify_all=True)
-    return read_for_consumer(replicas, partition, offset, end_offset=log.log_end_offset, max_bytes=max_bytes)
+    registration = replicas.image.partition(partition.key)
+    if log.damage.is_damaged and registration is not None and len(registration.replicas) == 1:
+        return read_for_consumer(replicas, partition, offset, end_offset=log.log_end_offset, max_bytes=max_bytes)
+    return log.read(offset, max_bytes=max_bytes, verify_all=True)
 
 
 def describe_hole(replicas: Replicas, partition: Partition, offset: int, follower_id: int, result: FetchPartitionResult) -> bool:

@@ -167,6 +167,17 @@ def test_status_names_the_loss_if_another_damaged_replica_leads_by_the_time_of_t
     )
 
 
+@pytest.mark.parametrize(
+    ("topic", "replicas", "waits"), [("__consumer_offsets", (1, 2), True), ("__consumer_offsets", (1,), False), ("orders", (1, 2), False)]
+)
+def test_status_says_that_a_coordinator_waits_at_a_hole(topic: str, replicas: tuple[int, ...], waits: bool) -> None:
+    damaged = attrs.evolve(partition(topic, 0, replicas), replicas=replicas)
+    view = attrs.evolve(HEALTHY, partitions=(damaged,)).snapshot().view
+    log = NotableLog(end_offset=40, holes=[UnreadableOffsets(start_offset=10, end_offset=20)])
+    report = holes_report(view, {damaged.key: dict.fromkeys(replicas, log)}, everything=False)
+    assert ("Its coordinator cannot load the partition" in report) == waits
+
+
 def test_full_status_lists_every_hole() -> None:
     damaged = attrs.evolve(partition("orders", 0, (1,)), replicas=(1,))
     view = attrs.evolve(HEALTHY, partitions=(damaged,)).snapshot().view

@@ -93,7 +93,7 @@ def test_the_walks_find_a_false_success_within_200_seeds(rule: Rule, report: str
 
 
 def test_deleted_batch_of_a_diverging_epoch_leaves_no_hole() -> None:
-    run_seed(956621774, NO_RULES)
+    run_seed(956621774, NO_RULES, allows_operator=False)
 
 
 def test_move_from_a_failing_directory_gives_the_copy_no_lower_generation() -> None:

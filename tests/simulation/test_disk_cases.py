@@ -172,6 +172,11 @@ def test_follower_that_copies_a_hole_is_not_trusted_while_its_report_is_late(see
     run_seed(seed)
 
 
+@pytest.mark.parametrize("seed", [445, 896])
+def test_coordinator_waits_for_the_consent_if_another_damaged_replica_has_its_records(seed: int) -> None:
+    run_seed(seed)
+
+
 def test_replica_with_a_corrupt_batch_that_the_others_have_compacted_away_may_need_the_consent() -> None:
     run_saved_seed(427678593)
 

@@ -96,8 +96,10 @@ _REMOVALS = (Operation.REMOVE, Operation.MOVE_AWAY, Operation.MOVE_BESIDE, Opera
 def draw_case(seed: int) -> Case:
     """Returns the case of a seed."""
     rng = random.Random(f"{seed}/late-reports")
-    if rng.random() < 0.08:
-        case = attrs.evolve(_with_copied_hole(_layout(seed, rng), rng), later_steps=_later_steps(rng))
+    chance = rng.random()
+    if chance < 0.11:
+        situation = _with_copied_hole if chance < 0.08 else _with_damaged_coordinator
+        case = attrs.evolve(situation(_layout(seed, rng), rng), later_steps=_later_steps(rng))
         return attrs.evolve(case, report_delay_ms=MAX_REPORT_DELAY_MS)
     return attrs.evolve(draw_with_prompt_reports(seed), report_delay_ms=rng.choice((0, 0, MAX_REPORT_DELAY_MS)))
 
@@ -267,6 +269,15 @@ def _below_min_isr(layout: Case, rng: random.Random) -> Case:
     for node_id in reversed(followers):
         steps += [Start(node_ids=(node_id,)), Wait(duration_ms=rng.choice((300, 2_000)))]
     return _case(layout, _without_power_failures(steps))
+
+
+def _with_damaged_coordinator(layout: Case, rng: random.Random) -> Case:
+    """Every replica of the transaction coordinator's log loses a segment, so the others often have the records that the leader lacks."""
+    steps = [*_history(layout, rng, ()), *_writes(rng), *_writes(rng), *_stops(layout.node_ids, rng)]
+    for node_id in layout.replicas:
+        which = rng.uniform(0.2, 0.8)
+        steps.append(Damage(node_id=node_id, operation=Operation.REMOVE, place=Place.SEGMENT, topic=TRANSACTION_STATE, which=which))
+    return _case(layout, _without_power_failures([*steps, Start(node_ids=layout.node_ids)]))
 
 
 def _before_replay(layout: Case, rng: random.Random) -> Case:

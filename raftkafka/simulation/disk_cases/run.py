@@ -14,6 +14,8 @@ from __future__ import annotations
 
 import contextlib
 
+from raftkafka.protocol.api_keys import ApiKey
+from raftkafka.protocol.messages.describe_transactions import DescribeTransactionsRequest
 from raftkafka.simulation.disk_cases.cases import (
     TOPIC,
     TOPICS,
@@ -33,7 +35,7 @@ from raftkafka.simulation.disk_cases.producers import ProducerFailed
 from raftkafka.simulation.disk_cases.recovery import INVARIANT as RECOVERY_WORKS
 from raftkafka.simulation.disk_cases.runtime import Runtime, wait_until
 from raftkafka.simulation.disk_cases.steps import GLANCE_MS, CaseCluster
-from raftkafka.simulation.disk_cases.wire import partitions_in
+from raftkafka.simulation.disk_cases.wire import RETRIABLE, partitions_in
 from raftkafka.simulation.world import Violation
 
 MARK_IS_GONE = "no mark outlives the damage"
@@ -120,6 +122,8 @@ class CaseRun:
             check_served(
                 self.cluster, "before the consent", patience_ms=GLANCE_MS, may_end_early=leader_may_lack_records and is_below_min_isr
             )
+        if topic == TRANSACTION_STATE and leader is not None and readable_ids(logs) - logs[leader].ids and not leader_may_lack_records:
+            self._check_coordinator_waits()
         leader = self.cluster.operator.elect_unclean(topic)
         self.cluster.consents.append(topic)
         self.cluster.given_up[topic] |= lacked_by_leader
@@ -128,6 +132,13 @@ class CaseRun:
             self._ledger.accept_loss(logs[leader], after_damage=after_damage[leader], end_offset=end_offset)
         else:
             self._ledger.forget_open_transactions()
+
+    def _check_coordinator_waits(self) -> None:
+        """Checks that the coordinator does not work without records that another replica has. It could not undo its markers."""
+        request = DescribeTransactionsRequest(transactional_ids=["any"])
+        response = self.cluster.wire.send_to_leader(TRANSACTION_STATE, ApiKey.DESCRIBE_TRANSACTIONS, request)
+        if response is not None and response.transaction_states[0].error_code not in RETRIABLE:
+            raise Violation("the coordinator has skipped a hole without consent", invariant="a transaction keeps its outcome")
 
     def _restart_leader_with_unopened_files(self) -> bool:
         """Restarts a leader that still reads a replaced file, and so lacks batches that its files have. Returns whether it did."""

@@ -37,18 +37,18 @@ TOPICS = (TOPIC, SHARE_STATE_TOPIC)
 STEPS = 80
 
 
-def run_seed(seed: int, disabled_rules: Rules) -> None:
+def run_seed(seed: int, disabled_rules: Rules, *, allows_operator: bool = True) -> None:
     """Runs one walk, in most seeds with shrunk limits. Raises `AssertionError` if it violates an invariant."""
     limits = draw_limits(f"{seed}/replication")
     limits.pop("LAST_EPOCH", None)  # The session epochs of the walk's share consumers do not wrap around.
     with deterministic_codecs(), shrunk_limits(limits):
-        Walk(seed, disabled_rules).run()
+        Walk(seed, disabled_rules, allows_operator=allows_operator).run()
 
 
 class Walk:
     """A walk draws its own configs and its own weights for the faults, so that rare combinations are frequent in some walks."""
 
-    def __init__(self, seed: int, disabled_rules: Rules = NO_RULES) -> None:
+    def __init__(self, seed: int, disabled_rules: Rules = NO_RULES, *, allows_operator: bool = True) -> None:
         rng = self.rng = random.Random(seed)
         log_config = LogConfig(
             segment_bytes=300,
@@ -66,8 +66,8 @@ class Walk:
         """Steps that belong together. Random steps still come between them."""
         self._topic_numbers = itertools.count(1)
         self.may_elect_uncleanly = rng.random() < 0.5
-        # A generator of its own leaves the other walks as they are. The manual forbids this for compacted topics.
-        changes_segments = not log_config.compact and random.Random(f"{seed}/operator").random() < 0.5
+        # This choice has its own generator, so that saved seeds keep their walks. The manual forbids such changes of a compacted topic.
+        changes_segments = allows_operator and not log_config.compact and random.Random(f"{seed}/operator").random() < 0.5
         faults: dict[Callable[[], None], int] = {
             self.kill: 1,
             self.fence: 1,

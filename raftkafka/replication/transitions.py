@@ -227,7 +227,8 @@ class Transitions:
         if partition.refetch is not None and partition.refetch.awaits_consent:
             new_epoch = new_epoch or (self._replicas.node_id, Mark.MAY_SET_ASIDE) in registration.marks
         partition.is_leaving = self._replicas.node_id not in registration.replicas
-        if registration.leader_epoch > partition.leader_epoch + 1:  # The leader may have followed one that has deleted more.
+        has_missed_epoch = registration.leader_epoch > partition.leader_epoch + 1
+        if has_missed_epoch or registration.leader != partition.leader_id:  # Even the same leader may have followed another meanwhile.
             partition.leader_deleted_end_offset = UNKNOWN_OFFSET
         partition.leader_epoch = registration.leader_epoch
         self._accept_losses(partition, registration)
@@ -303,8 +304,6 @@ class Transitions:
         if not new_epoch and partition.leader_id == registration.leader and partition.leader is None:
             return
         self._resign(partition)
-        if partition.leader_id != registration.leader:
-            partition.leader_deleted_end_offset = UNKNOWN_OFFSET
         partition.leader_id = registration.leader
         # A fetch would tell the leader that a corrupt log has the records. A log with a later epoch waits until the controller has raised
         # the partition's, because the leader would make it start again.

@@ -209,8 +209,10 @@ def entries_after_snapshot(run: ProjectRun) -> None:
 def lost_snapshot(run: ProjectRun) -> None:
     """The timers of n3 stop, because an election would give the leader a fresh start, and hide that it waits for ever."""
     raft = _start(run)
+    lost_while_isolated: list[tuple[int, Message]] = []
+    raft.rule = partial(_lose_snapshot, lost_while_isolated)
     has_snapshot = _leave_n3_behind(raft)
-    if _lose_first_snapshots(raft):
+    if _lose_first_snapshots(raft) or lost_while_isolated:
         run.wait(60)
         raft.rule = deliver_all
         term, heard = raft.checker.leading.get(1), raft.checker.last_append.get(3)

@@ -98,3 +98,14 @@ def test_deleted_batch_of_a_diverging_epoch_leaves_no_hole() -> None:
 
 def test_move_from_a_failing_directory_gives_the_copy_no_lower_generation() -> None:
     run_seed(656735156, NO_RULES)
+
+
+@pytest.mark.parametrize(
+    "seed",
+    [
+        pytest.param(536, id="a follower with records that were given up ends where its leader now starts"),
+        pytest.param(78, id="a follower with restored segments misses two leader changes"),
+    ],
+)
+def test_walk_in_which_an_operator_changes_segments_passes(seed: int) -> None:
+    run_seed(seed, NO_RULES)

@@ -38,7 +38,10 @@ STEPS = 80
 
 
 def run_seed(seed: int, disabled_rules: Rules, *, allows_operator: bool = True) -> None:
-    """Runs one walk, in most seeds with shrunk limits. Raises `AssertionError` if it violates an invariant."""
+    """Runs one walk, in most seeds with shrunk limits. Raises `AssertionError` if it violates an invariant.
+
+    Without `allows_operator`, no operator changes segment files, even if the seed would choose that.
+    """
     limits = draw_limits(f"{seed}/replication")
     limits.pop("LAST_EPOCH", None)  # The session epochs of the walk's share consumers do not wrap around.
     with deterministic_codecs(), shrunk_limits(limits):

@@ -194,11 +194,12 @@ class PartitionLog:
         self._flush.appended(self.config)
 
     def inherit_producers(self, source: PartitionLog) -> None:
-        """Gives an empty copy the producers' batches that `source` has deleted, because a replay of the copy would not find them."""
-        snapshot = source.producers.encode_before(self.log_end_offset)
+        """Gives an empty copy the batches and the transactions that began before it, because a replay would not find them."""
+        offset = self.log_end_offset
+        snapshot = source.producers.encode_before(offset, source.aborted_transactions(offset, offset + 1))
         with _OfflineOnFailure(self):
-            producer_snapshots.restore(self._disk, self.directory, snapshot, self.log_end_offset)
-        self.producers.load(snapshot, self.log_end_offset)
+            producer_snapshots.restore(self._disk, self.directory, snapshot, offset)
+        self.producers.load(snapshot, offset)
 
     def take_over(self, other: PartitionLog) -> None:
         """Takes over from a log with the same records, and copies the state that cannot be derived from the records alone."""

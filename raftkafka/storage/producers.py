@@ -315,17 +315,22 @@ class ProducerStates:
         """Returns the content of a snapshot file. Like Apache Kafka's, it holds only the last batch of each producer."""
         return _encode(self._entries.values())
 
-    def encode_before(self, offset: int) -> bytes:
-        """Returns a snapshot of the known batches below `offset`. A truncation can make one of them its producer's last batch again."""
-        entries = []
-        for entry in self._entries.values():
-            earlier = copy.copy(entry)
-            earlier.batches = [batch for batch in entry.batches if batch.last_offset < offset]
-            if entry.transaction_first_offset >= offset:
+    def encode_before(self, offset: int, aborted: Iterable[AbortedTransaction]) -> bytes:
+        """Returns a snapshot of what is known of the state at `offset`. `aborted` are the transactions whose markers come later.
+
+        A truncation can make one of the earlier batches its producer's last batch again.
+        """
+        entries: dict[int, ProducerEntry] = {}
+        for producer_id, entry in self._entries.items():
+            if batches := [batch for batch in entry.batches if batch.last_offset < offset]:
+                earlier = entries[producer_id] = copy.copy(entry)
+                earlier.batches = batches
                 earlier.transaction_first_offset = NO_OFFSET
-            if earlier.batches:
-                entries.append(earlier)
-        return _encode(entries)
+        for producer_id, first_offset in (*self.open_transactions(), *((each.producer_id, each.first_offset) for each in aborted)):
+            if first_offset < offset:  # If its batches are unknown, the producer gets no epoch, and so may continue at any sequence.
+                earlier = entries.setdefault(producer_id, ProducerEntry(producer_id, NO_PRODUCER_EPOCH))
+                earlier.transaction_first_offset = first_offset
+        return _encode(entries.values())
 
     def load(self, data: bytes, end_offset: int) -> None:
         """Loads the state of the log below `end_offset` from a snapshot file. Raises `CorruptRecord` if the file is corrupt."""

@@ -19,7 +19,8 @@ from raftkafka.storage.directories.meta_properties import MetaProperties, write_
 from raftkafka.storage.lifecycle.loading import Generation, replace_generation
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.partition_log import PartitionLog
-from raftkafka.storage.record_batch import batches, decode_records
+from raftkafka.storage.producers import KEPT_BATCHES, AppendOrigin
+from raftkafka.storage.record_batch import ControlType, batches, build_end_transaction_marker, decode_records
 from raftkafka.storage.removal import Reason
 from tests.storage.log_world import KEY, SMALL, produced
 
@@ -593,3 +594,33 @@ def test_move_starts_again_if_its_source_restarts_at_a_lower_offset() -> None:
     finish_move(world)
     assert (world.moved, world.log.log_start_offset) == (1, 0)
     assert world.found() == world.values
+
+
+@pytest.mark.parametrize("aborts_before_move", [False, True])
+def test_moved_log_knows_where_a_transaction_began_that_it_has_deleted_in_part(aborts_before_move: bool) -> None:
+    """An operator may put the deleted segments back, and only the transaction index then tells that their records were aborted."""
+    world = World(3)
+
+    def write(producer_id: int, sequence: int) -> None:
+        batch = produced(b"value", producer_id=producer_id, producer_epoch=0, base_sequence=sequence, is_transactional=True)
+        world.log.append_as_leader(bytearray(batch), leader_epoch=0, wall_ms=1000)
+
+    def abort(producer_id: int) -> None:
+        marker = build_end_transaction_marker(
+            producer_id=producer_id, producer_epoch=0, control_type=ControlType.ABORT, coordinator_epoch=0, timestamp=1000
+        )
+        world.log.append_as_leader(bytearray(marker), leader_epoch=0, wall_ms=1000, origin=AppendOrigin.COORDINATOR)
+
+    for sequence in range(1 + KEPT_BATCHES):
+        write(7, sequence)
+    write(8, 0)
+    abort(8)
+    world.log.advance_log_start(1)
+    if aborts_before_move:
+        abort(7)
+    world.manager.move(PLACE, "b" if world.where == "a" else "a")
+    finish_move(world)
+    if not aborts_before_move:
+        abort(7)
+    assert world.moved == 1
+    assert [tuple(entry) for entry in world.log.aborted_transactions(1, 9)] == [(8, 6, 7, 0), (7, 0, 8, 9)]

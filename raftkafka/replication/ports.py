@@ -29,11 +29,19 @@ class Logs(Protocol):
         """Records the broker epoch of this process. Called before any log is created."""
 
     def create(
-        self, key: PartitionKey, topic: str, config: LogConfig, now_ms: int, *, directory_id: DirectoryId = ..., is_new: bool = ...
+        self,
+        key: PartitionKey,
+        topic: str,
+        config: LogConfig,
+        now_ms: int,
+        *,
+        directory_id: DirectoryId = ...,
+        is_new: bool = ...,
+        is_added: bool = ...,
     ) -> PartitionLog:
         """Creates an empty log in the directory that the metadata assigns. It replaces any log with the same name and another topic id.
 
-        Fails if the replica is not new and its log may be in a failed directory.
+        Fails if the replica is not new and its log may be in a failed directory. `is_added` means that a reassignment adds it.
         """
 
     def check_assignment(self, key: PartitionKey, assigned: DirectoryId) -> None:

@@ -207,7 +207,8 @@ class Transitions:
         self._logs.check_assignment(key, directory_id)
         try:
             if log is None:
-                log = self._logs.create(key, topic, config, now_ms, directory_id=directory_id, is_new=is_new)
+                is_added = replicas.node_id in registration.adding_replicas
+                log = self._logs.create(key, topic, config, now_ms, directory_id=directory_id, is_new=is_new, is_added=is_added)
             else:
                 log.configure(config)
                 high_watermark = self._logs.checkpointed_high_watermark(key)

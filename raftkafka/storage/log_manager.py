@@ -291,11 +291,12 @@ class LogManager:
         *,
         directory_id: DirectoryId = NO_DIRECTORY_ID,
         is_new: bool = True,
+        is_added: bool = False,
     ) -> PartitionLog:
         """Returns the log of a partition, and creates an empty one if there is none. A same-named log with another topic id is set aside.
 
         `directory_id` is the directory that the metadata assigns. Raises KAFKA_STORAGE_ERROR if the replica is not new and its log may be
-        in a failed directory, or if the shutdown has begun.
+        in a failed directory, or if the shutdown has begun. `is_added` means that a reassignment adds the replica.
         """
         log = self._logs.get(key)
         if log is not None:
@@ -307,13 +308,13 @@ class LogManager:
             self.verification.mark_incomplete(key, topic, reason="the log is missing, and starts empty")
             self.lost = True
         try:
-            return self._create_anywhere(key, topic, config, now_ms, directory_id=directory_id, is_new=is_new)
+            return self._create_anywhere(key, topic, config, now_ms, directory_id=directory_id, is_new=is_new, is_added=is_added)
         except (ApiError, DiskError):
             self.placement.lost(key)
             raise
 
     def _create_anywhere(
-        self, key: PartitionKey, topic: str, config: LogConfig, now_ms: int, *, directory_id: DirectoryId, is_new: bool
+        self, key: PartitionKey, topic: str, config: LogConfig, now_ms: int, *, directory_id: DirectoryId, is_new: bool, is_added: bool
     ) -> PartitionLog:
         place = TopicPartition(topic, key.partition)
         former_bounds = self.verification.bounds_of_missing(key, place)  # The creation makes the directory forget its checkpoints.
@@ -321,7 +322,7 @@ class LogManager:
             directory = self.placement.choose(place, directory_id, is_new=is_new)
             is_displaced = directory_id not in (NO_DIRECTORY_ID, directory.directory_id)
             try:
-                log = self._create_in(directory, key, topic, config, now_ms, is_displaced=is_displaced)
+                log = self._create_in(directory, key, topic, config, now_ms, may_have_older_log=is_displaced or is_added)
             except DiskError as error:
                 if not self.placement.several:
                     raise
@@ -666,15 +667,15 @@ class LogManager:
     # Log placement.
 
     def _create_in(
-        self, directory: LogDirectory, key: PartitionKey, topic: str, config: LogConfig, now_ms: int, *, is_displaced: bool
+        self, directory: LogDirectory, key: PartitionKey, topic: str, config: LogConfig, now_ms: int, *, may_have_older_log: bool
     ) -> PartitionLog:
-        """Creates an empty log. If it `is_displaced`, the metadata names another directory, which may return with an older log."""
+        """Creates an empty log. With `may_have_older_log`, a disk that is not in `log.dirs` may return with an earlier one."""
         place = TopicPartition(topic, key.partition)
         self._set_predecessors_aside(place, now_ms)
         path = directory.file(free_name(self._disk, directory, place))
         self._disk.make_dir(path)
         write_new_file(self._disk, f"{path}/{PARTITION_METADATA_FILE}", encode_partition_metadata(key.topic_id))
-        if self.placement.several or is_displaced:
+        if self.placement.several or may_have_older_log:
             failed_count = self.placement.offline_count()
             write_generation(self._disk, path, Generation(self.broker_epoch, failed_count * MOVES_PER_FAILURE))
         directory.forget(place)

@@ -129,8 +129,9 @@ def finding_replaced(
     partition 4. The name in the checkpoint files stays, or else the shorter one. A backup with the same name has the same generation as its
     original. The log with the later recorded end then stays, or else the one in its directory's checkpoint files.
 
-    A node with one directory writes no generation. Such a log stays if it was closed with a later end than the other one. So does the
-    source of a move, which has then been used after a crash while the copy's directory was offline.
+    A node with one directory writes a generation only for a log that may have a predecessor, and earlier releases wrote none. A log
+    without one stays if it was closed with a later end than the other one. So does the source of a move, which has then been used after a
+    crash while the copy's directory was offline.
     """
     directories = {log.directory for log in logs}
 

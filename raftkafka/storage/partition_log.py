@@ -605,8 +605,8 @@ class PartitionLog:
         self._flush.truncated(self._segments.active.base_offset)
         if any(hole.end_offset == end_offset for hole in self._segments.active.holes):
             self._roll_after_hole()
-            with _OfflineOnFailure(self):  # A lost commit marker may have had one of the removed offsets of that hole.
-                run_to_completion(self.deriving_lost_commits())
+        with _OfflineOnFailure(self):  # A removed marker or hole may have stood in for a commit marker that an earlier hole has lost.
+            run_to_completion(self.deriving_lost_commits())
         self._want_flush()
         return True
 

@@ -1419,3 +1419,21 @@ def test_truncation_that_finds_a_corrupt_commit_marker_keeps_the_snapshot_that_p
     world.log.truncate_to(offset, Reason.DIVERGENCE)
     world.give_up_holes()
     assert read_committed(world) == [b"committed"]
+
+
+def test_follower_gets_the_commit_marker_of_a_hole_after_the_truncation_of_the_next_commit() -> None:
+    """Until the truncation, the later marker also ends the first transaction."""
+    world = LogWorld(ONE_SEGMENT)
+    marker_offset = write_transaction(world, b"committed", ControlType.COMMIT, sequence=0)
+    end_offset = world.append(b"unrelated").base_offset + 1
+    write_transaction(world, b"truncated", ControlType.COMMIT, sequence=1)
+    path, position = place_of(world, marker_offset)
+    stop(world, "stopped")
+    world.disk.overwrite_externally(path, position, bytes(HEADER_SIZE))
+    world.restart()
+    world.log.damage.suspect("a read has found a corrupt batch")
+    run_to_completion(world.manager.examining(world.log))
+    world.log.damage.accept_loss()
+    world.log.truncate_to(end_offset, Reason.DIVERGENCE)
+    write_transaction(world, b"aborted", ControlType.ABORT, sequence=1)
+    assert read_committed(world) == read_committed(copy_of(world)) == [b"committed"]

@@ -69,7 +69,7 @@ def read_for_coordinator(replicas: Replicas, partition: Partition, offset: int, 
     """Like `PartitionLog.read`, but the only replica of a partition reads what a consumer gets.
 
     Any other replica, even a damaged one, may have the records of a hole. So the coordinator waits for a repair or for the operator's
-    consent, because nobody can undo what it does without them, such as the abort of a committed transaction.
+    consent, because it cannot undo what it does without them, such as the abort of a committed transaction.
     """
     log = partition.log
     registration = replicas.image.partition(partition.key)

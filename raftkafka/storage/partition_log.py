@@ -38,7 +38,7 @@ from raftkafka.storage.checkpoints import COMPACTED_KEYS_FILE, GENERATION_FILE, 
 from raftkafka.storage.cleaner import swap as cleaner_swap
 from raftkafka.storage.damage.holes import PLACEHOLDER_SEQUENCE, Hole, shows_hole
 from raftkafka.storage.damage.lost_commits import LostCommit, finding_lost_commits, placed_commits
-from raftkafka.storage.damage.markers import covering_batches, known_markers, marker_of, pass_deleted_holes
+from raftkafka.storage.damage.markers import covering_batches, known_markers, marker_of, pass_deleted_holes, uncommitted_transactions
 from raftkafka.storage.damage.snapshots import HoleSnapshots
 from raftkafka.storage.damage.state import LogDamage
 from raftkafka.storage.flushing import FlushPlan, FlushState
@@ -196,7 +196,8 @@ class PartitionLog:
     def inherit_producers(self, source: PartitionLog) -> None:
         """Gives an empty copy the batches and the transactions that began before it, because a replay would not find them."""
         offset = self.log_end_offset
-        snapshot = source.producers.encode_before(offset, source.aborted_transactions(offset, offset + 1))
+        uncommitted = uncommitted_transactions(source.aborted_transactions(offset, offset + 1), source.producers)
+        snapshot = source.producers.encode_before(offset, uncommitted)
         with _OfflineOnFailure(self):
             producer_snapshots.restore(self._disk, self.directory, snapshot, offset)
         self.producers.load(snapshot, offset)

@@ -315,10 +315,10 @@ class ProducerStates:
         """Returns the content of a snapshot file. Like Apache Kafka's, it holds only the last batch of each producer."""
         return _encode(self._entries.values())
 
-    def encode_before(self, offset: int, aborted: Iterable[AbortedTransaction]) -> bytes:
-        """Returns a snapshot of what is known of the state at `offset`. `aborted` are the transactions whose markers come later.
+    def encode_before(self, offset: int, uncommitted: Iterable[tuple[int, int]]) -> bytes:
+        """Returns a snapshot of what is known of the state at `offset`. A truncation can make an earlier batch a producer's last one.
 
-        A truncation can make one of the earlier batches its producer's last batch again.
+        `uncommitted` has the (producer id, first offset) of each transaction that is open, or was aborted from that offset on.
         """
         entries: dict[int, ProducerEntry] = {}
         for producer_id, entry in self._entries.items():
@@ -326,7 +326,7 @@ class ProducerStates:
                 earlier = entries[producer_id] = copy.copy(entry)
                 earlier.batches = batches
                 earlier.transaction_first_offset = NO_OFFSET
-        for producer_id, first_offset in (*self.open_transactions(), *((each.producer_id, each.first_offset) for each in aborted)):
+        for producer_id, first_offset in uncommitted:
             if first_offset < offset:  # If its batches are unknown, the producer gets no epoch, and so may continue at any sequence.
                 earlier = entries.setdefault(producer_id, ProducerEntry(producer_id, NO_PRODUCER_EPOCH))
                 earlier.transaction_first_offset = first_offset

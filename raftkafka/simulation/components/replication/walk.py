@@ -1,13 +1,11 @@
 """One random walk: client requests, background work and faults in a random order that its seed determines.
 
-A stub controller manages two partitions: one of an ordinary topic, and one that stores the state of a real share coordinator. It elects
-from the ISR or the eligible leader replicas, and in some walks uncleanly. The ids in messages are those of docs/internals/invariants.md.
+The ids in messages are those of docs/internals/invariants.md.
 """
 
 from __future__ import annotations
 
 import contextlib
-import itertools
 import random
 from collections import deque
 from collections.abc import Callable
@@ -16,24 +14,21 @@ from functools import partial
 import attrs
 
 from raftkafka.base.errors import ApiError
-from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey, TopicId, TopicPartition
+from raftkafka.base.ids import NO_NODE, NodeId, TopicPartition
 from raftkafka.base.rules import NO_RULES, Rules
 from raftkafka.config.definition import LONG_MAX
 from raftkafka.config.topic import NO_LIMIT, LogConfig
 from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC
-from raftkafka.metadata.image import PartitionRegistration
-from raftkafka.metadata.records import PartitionChangeRecord
 from raftkafka.replication.partition import Partition
 from raftkafka.simulation.codecs import deterministic_codecs
 from raftkafka.simulation.components.replication import segment_files
 from raftkafka.simulation.components.replication.walk_clients import Clients
-from raftkafka.simulation.components.replication.watched_world import DIRECTORIES, MIN_ISR, TIMEOUT_MS, Broker, WatchedWorld
+from raftkafka.simulation.components.replication.walk_controller import NODES, TOPICS, Controller
+from raftkafka.simulation.components.replication.watched_world import DIRECTORIES, TIMEOUT_MS, Broker, WatchedWorld
 from raftkafka.simulation.components.replication.world import SETTINGS, TOPIC
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.limits import draw_limits, shrunk_limits
 
-NODES = (NodeId(1), NodeId(2), NodeId(3))
-TOPICS = (TOPIC, SHARE_STATE_TOPIC)
 STEPS = 80
 
 
@@ -63,11 +58,11 @@ class Walk:
         self.world = WatchedWorld(attrs.evolve(SETTINGS, disabled_rules=disabled_rules), log_config)
         self.world.records_per_image = rng.choice((1, 1_000))
         self.clients = Clients(self.world, rng)
-        self.keys: dict[str, PartitionKey] = {}
+        self.controller = Controller(self.world, rng)
+        self.keys = self.controller.keys
         self.slow_disks: set[NodeId] = set()
         self.plan: deque[Callable[[], None]] = deque()
         """Steps that belong together. Random steps still come between them."""
-        self._topic_numbers = itertools.count(1)
         self.may_elect_uncleanly = rng.random() < 0.5
         # This choice has its own generator, so that saved seeds keep their walks. The manual forbids such changes of a compacted topic.
         changes_segments = allows_operator and not log_config.compact and random.Random(f"{seed}/operator").random() < 0.5
@@ -82,12 +77,12 @@ class Walk:
             self.bounce_follower: 2,
             self.lose_session: 1,
             self.slow_down_disk: 2,
-            partial(self.under_load, self.elect): 2,
-            partial(self.under_load, self.reassign): 4,
-            partial(self.under_load, self.recreate_topic): 1,
+            partial(self.under_load, self.controller.elect): 2,
+            partial(self.under_load, self.controller.reassign): 4,
+            partial(self.under_load, self.controller.recreate_topic): 1,
         }
         self.weights: dict[Callable[[], None], int] = {
-            partial(self.under_load, self.elect_uncleanly): 2 * self.may_elect_uncleanly,
+            partial(self.under_load, self.controller.elect_uncleanly): 2 * self.may_elect_uncleanly,
             self.send_requests: 20,
             self.deliver: 10,
             self.run_briefly: 25,
@@ -102,9 +97,9 @@ class Walk:
 
     def run(self) -> None:
         for topic in TOPICS:
-            self.create_topic(topic)
+            self.controller.create_topic(topic)
         self.run_briefly()
-        self.clients.initialize_group(self.world.brokers[self.registration(SHARE_STATE_TOPIC).leader], self.keys[TOPIC])
+        self.clients.initialize_group(self.world.brokers[self.controller.registration(SHARE_STATE_TOPIC).leader], self.keys[TOPIC])
         for _ in range(STEPS):
             if self.plan and self.rng.random() < 0.9:
                 self.plan.popleft()()
@@ -156,15 +151,19 @@ class Walk:
             if rng.random() < share:
                 send(broker, key)
 
+    def active_leader(self, topic: str) -> Broker | None:
+        """Returns the broker that the controller has elected, if it runs and knows that it leads."""
+        broker = self.world.brokers.get(self.controller.registration(topic).leader)
+        return broker if broker in self.world.running() and broker.leads(self.keys[topic]) else None
+
     def produce(self) -> None:
-        broker, key = self.world.brokers.get(self.registration(TOPIC).leader), self.keys[TOPIC]
-        if broker in self.world.running() and broker.leads(key):
+        if broker := self.active_leader(TOPIC):
             for _ in range(self.rng.randint(1, 4)):
-                self.clients.produce(broker, key)
+                self.clients.produce(broker, self.keys[TOPIC])
 
     def delete_committed(self, topic: str) -> None:
-        broker, key = self.world.brokers.get(self.registration(topic).leader), self.keys[topic]
-        if broker in self.world.running() and broker.leads(key):
+        if broker := self.active_leader(topic):
+            key = self.keys[topic]
             self.clients.delete_records(broker, key, broker.node.partition(key).high_watermark)
 
     def verify(self) -> None:
@@ -197,6 +196,9 @@ class Walk:
 
     # Faults of brokers, disks and the network.
 
+    def any_topic(self) -> str:
+        return self.rng.choice((TOPIC, *TOPICS))
+
     def any_broker(self) -> Broker:
         return self.rng.choice(self.world.running())
 
@@ -215,7 +217,7 @@ class Walk:
 
     def stop(self, node_id: NodeId) -> None:
         self.world.stop(node_id)
-        self.take_out(node_id)
+        self.controller.take_out(node_id)
 
     def restart(self) -> None:
         """Starts a broker again. After a power failure it is not eligible, and if it was the last eligible one, records may be lost."""
@@ -225,15 +227,15 @@ class Walk:
         is_last = any(self.world.histories[key].electable == {node_id} for key in self.keys.values())
         has_lost_power = self.rng.random() < 0.5 and (not is_last or self.may_elect_uncleanly)
         for topic in TOPICS:
-            if has_lost_power and node_id in (elr := self.registration(topic).elr):
-                self.change(topic, elr=tuple(each for each in elr if each != node_id))
+            if has_lost_power and node_id in (elr := self.controller.registration(topic).elr):
+                self.controller.change(topic, elr=tuple(each for each in elr if each != node_id))
         self.world[node_id].disk.failing = ()
         self.world.metadata_delayed.discard(node_id)
         self.world.restart(node_id, power_failure=self.rng if has_lost_power else None)
-        self.elect_where_leaderless()
+        self.controller.elect_where_leaderless()
 
     def fence(self) -> None:
-        self.take_out(self.any_broker().node_id)
+        self.controller.take_out(self.any_broker().node_id)
 
     def replace_leader(self) -> None:
         """Plans to replace a leader while requests wait on it. The new leader may append and delete records before the old one hears of it.
@@ -241,21 +243,28 @@ class Walk:
         Independent random steps would almost never do all of this before the requests time out.
         """
         topic, rng = self.any_topic(), self.rng
-        old = self.registration(topic).leader
+        old = self.controller.registration(topic).leader
         if old == NO_NODE or self.plan:
             return
         steps: list[Callable[[], None]] = [partial(self.send_to_leader, topic, share=0.8, node_id=old)]
         if self.may_elect_uncleanly and rng.random() < 0.5:
             lagging = rng.choice([each for each in NODES if each != old])
-            steps = [partial(self.take_out, lagging), partial(self.isolate, lagging), *steps, self.run_briefly, self.run_briefly, *steps]
+            steps = [
+                partial(self.controller.take_out, lagging),
+                partial(self.isolate, lagging),
+                *steps,
+                self.run_briefly,
+                self.run_briefly,
+                *steps,
+            ]
             steps += [self.run_briefly] * rng.randint(0, 1)
-            self.plan += [*steps, partial(self.elect_uncleanly, topic), self.heal, self.run_briefly]
+            self.plan += [*steps, partial(self.controller.elect_uncleanly, topic), self.heal, self.run_briefly]
             return
         if rng.random() < 0.5:
             steps.append(partial(self.replicate_from, old))
-        steps += [partial(self.isolate, old), partial(self.take_out, old), self.run_briefly]
+        steps += [partial(self.isolate, old), partial(self.controller.take_out, old), self.run_briefly]
         for _ in range(rng.randint(0, 3)):
-            steps += [lambda: self.send_to_leader(topic, share=0.6, node_id=self.registration(topic).leader), self.run_briefly]
+            steps += [lambda: self.send_to_leader(topic, share=0.6, node_id=self.controller.registration(topic).leader), self.run_briefly]
         if rng.random() < 0.7:
             steps += [self.run_briefly, partial(self.delete_committed, topic)]
         self.plan += [*steps, self.heal, self.run_briefly]
@@ -297,18 +306,17 @@ class Walk:
     def bounce_follower(self) -> None:
         """Plans to fence and unfence a follower, and then to change the ISR or the leader epoch again while it rejoins."""
         topic = self.any_topic()
-        followers = [each for each in NODES if each != self.registration(topic).leader and each not in self.world.down]
+        followers = [each for each in NODES if each != self.controller.registration(topic).leader and each not in self.world.down]
         if self.plan or not followers:
             return
         follower = self.rng.choice(followers)
-        self.plan += [partial(self.take_out, follower), partial(self.unfence, follower)]
+        self.plan += [partial(self.controller.take_out, follower), partial(self.controller.unfence, follower)]
         self.plan += [self.rng.choice((self.delay_controller_responses, self.delay_metadata, self.deliver)), self.run_briefly]
-        self.plan += [self.rng.choice((self.fence, partial(self.reassign, topic), partial(self.elect, topic))), self.deliver, self.heal]
-
-    def unfence(self, node_id: NodeId) -> None:
-        """Unfences a broker, unless it has stopped since this step was planned. Only a heartbeat makes a controller do that."""
-        if node_id not in self.world.down:
-            self.world.fence(node_id, fenced=False)
+        self.plan += [
+            self.rng.choice((self.fence, partial(self.controller.reassign, topic), partial(self.controller.elect, topic))),
+            self.deliver,
+            self.heal,
+        ]
 
     def lose_session(self) -> None:
         broker = self.any_broker()
@@ -329,7 +337,7 @@ class Walk:
 
     def fail_directory(self, topic: str) -> None:
         """Lets the directory of a replica fail, on at most one broker at a time. The broker notices that at its next access."""
-        node = self.world.nodes.get(self.registration(topic).leader) if self.rng.random() < 0.7 else self.any_broker().node
+        node = self.world.nodes.get(self.controller.registration(topic).leader) if self.rng.random() < 0.7 else self.any_broker().node
         directory = None if node is None else node.logs.placement.get(self.keys[topic])
         if node is not None and directory is not None and not any(each.disk.failing for each in self.world.nodes.values()):
             node.disk.failing = (directory.path,)
@@ -352,9 +360,9 @@ class Walk:
             broker.tick()
             if any(directory.offline_reason for directory in broker.node.logs.placement.directories) and len(world.down) < 2:
                 self.stop(broker.node_id)
-            elif not self.is_active(broker.node_id):
+            elif not self.controller.is_active(broker.node_id):
                 world.fence(broker.node_id, fenced=False)
-        self.elect_where_leaderless()
+        self.controller.elect_where_leaderless()
 
     # An operator's changes of segment files.
 
@@ -369,13 +377,13 @@ class Walk:
         node_id, absent = rng.sample(NODES, 2)
         kill_absent = partial(self.checkpoint_and_kill, absent)
         if self.may_elect_uncleanly and rng.random() < 0.7:
-            self.plan += [partial(self.take_out, node_id), partial(self.isolate, node_id), *self.writes(), kill_absent]
-            self.plan += [partial(self.elect_uncleanly, TOPIC), self.heal, self.run_briefly]
+            self.plan += [partial(self.controller.take_out, node_id), partial(self.isolate, node_id), *self.writes(), kill_absent]
+            self.plan += [partial(self.controller.elect_uncleanly, TOPIC), self.heal, self.run_briefly]
         elif rng.random() < 0.7:
             self.plan += [*self.writes(), *[self.produce] * rng.randint(0, 1), kill_absent]
         remove = partial(self.restart_with_change, node_id, partial(segment_files.remove_oldest, rng=rng))
         self.plan += [*self.writes(), remove, self.run_briefly, self.run_briefly]
-        self.plan += [partial(self.prefer, node_id), self.restart, self.heal, self.run_briefly]
+        self.plan += [partial(self.controller.prefer, node_id), self.restart, self.heal, self.run_briefly]
 
     def undo_deletion(self) -> None:
         """Plans to delete records and to put their segments back on one replica, which then misses some leader changes.
@@ -399,11 +407,11 @@ class Walk:
         delete = partial(self.delete_committed, TOPIC)
         self.plan += [*self.writes(), *self.writes(), back_up, delete, self.run_briefly, self.run_briefly, self.run_briefly]
         if rng.random() < 0.5:
-            self.plan += [partial(self.prefer, second), *self.writes(), partial(self.isolate, second), delete]
-            self.plan += [partial(self.prefer, first), self.heal]
+            self.plan += [partial(self.controller.prefer, second), *self.writes(), partial(self.isolate, second), delete]
+            self.plan += [partial(self.controller.prefer, first), self.heal]
         self.plan += [partial(self.restart_with_change, node_id, put_back), self.run_briefly, partial(self.isolate, node_id)]
         for leader in (second, first)[: rng.randint(1, 2)]:
-            self.plan += [partial(self.prefer, leader), self.run_briefly]
+            self.plan += [partial(self.controller.prefer, leader), self.run_briefly]
         self.plan += [self.heal, self.run_briefly]
 
     def writes(self) -> list[Callable[[], None]]:
@@ -427,89 +435,7 @@ class Walk:
         change(self.world[node_id].disk, partition)
         self.world.metadata_delayed.discard(node_id)
         self.world.restart(node_id)
-        self.elect_where_leaderless()
-
-    # The controller.
-
-    def any_topic(self) -> str:
-        return self.rng.choice((TOPIC, *TOPICS))
-
-    def registration(self, topic: str) -> PartitionRegistration:
-        return self.world.registration(self.keys[topic])
-
-    def is_active(self, node_id: NodeId) -> bool:
-        return self.world.image.brokers[node_id].is_active
-
-    def change(self, topic: str, **fields: object) -> None:
-        self.world.commit_metadata(PartitionChangeRecord(topic_id=self.keys[topic].topic_id, partition=0, **fields))  # type: ignore[arg-type]
-
-    def create_topic(self, topic: str) -> None:
-        key = self.keys[topic] = PartitionKey(TopicId(next(self._topic_numbers).to_bytes(16, "big")), 0)
-        if topic == SHARE_STATE_TOPIC:
-            self.world.state_keys.append(key)
-        active = [node_id for node_id in self.rng.sample(NODES, 3) if self.is_active(node_id)]
-        self.world.create_topic(*dict.fromkeys((*active, *NODES)), isr=active, key=key, topic=topic)
-
-    def recreate_topic(self, topic: str) -> None:
-        if sum(map(self.is_active, NODES)) >= MIN_ISR:
-            self.world.histories[self.keys[topic]].lose_electable(self.registration(topic).leader_epoch + 1)
-            self.world.delete_topic(self.keys[topic].topic_id)
-            self.create_topic(topic)
-
-    def take_out(self, node_id: NodeId) -> None:
-        """Fences a broker, and removes it from the ISRs and the leaderships. An ISR may become empty (KIP-966)."""
-        self.world.fence(node_id)
-        for topic in TOPICS:
-            registration = self.registration(topic)
-            if node_id in registration.isr:
-                isr = tuple(each for each in registration.isr if each != node_id)
-                leader = {"leader": self.rng.choice(isr) if isr else NO_NODE} if registration.leader == node_id else {}
-                self.change(topic, isr=isr, elr=self.world.elr_after(self.keys[topic], isr), **leader)
-        self.elect_where_leaderless()
-
-    def elect_where_leaderless(self) -> None:
-        """Elects an eligible leader replica where the ISR is empty, or any replica if none is eligible."""
-        for topic in TOPICS:
-            registration = self.registration(topic)
-            if registration.isr:
-                continue
-            if not registration.elr:
-                self.elect_uncleanly(topic)
-            elif eligible := list(filter(self.is_active, registration.elr)):
-                leader = self.rng.choice(eligible)
-                self.change(topic, leader=leader, isr=(leader,), elr=tuple(each for each in registration.elr if each != leader))
-
-    def elect(self, topic: str) -> None:
-        if isr := self.registration(topic).isr:
-            self.change(topic, leader=self.rng.choice(isr))
-
-    def prefer(self, node_id: NodeId) -> None:
-        if node_id in self.registration(TOPIC).isr:
-            self.change(TOPIC, leader=node_id)
-
-    def elect_uncleanly(self, topic: str) -> None:
-        """Elects a replica that may lack committed records, as if all the others had been fenced."""
-        key, registration = self.keys[topic], self.registration(topic)
-        history = self.world.histories[key]
-        if candidates := [each for each in registration.replicas if each not in history.electable and each not in self.world.down]:
-            leader = self.rng.choice(candidates)
-            if not self.is_active(leader):
-                self.world.fence(leader, fenced=False)
-            history.lose_electable(registration.leader_epoch + 1)
-            self.world.unclean_epochs[key].append(registration.leader_epoch + 1)
-            self.change(topic, leader=leader, isr=(leader,), elr=())
-
-    def reassign(self, topic: str) -> None:
-        """Adds the missing replica, or removes one if the ISR stays large enough. A removal begins a new leader epoch."""
-        registration = self.registration(topic)
-        if len(registration.replicas) < len(NODES):
-            self.change(topic, replicas=NODES)
-            return
-        removed = self.rng.choice((registration.leader, *NODES))
-        isr = tuple(each for each in registration.isr if each != removed)
-        if len(isr) >= MIN_ISR:
-            leader = registration.leader if registration.leader in isr else self.rng.choice(isr)
-            self.change(topic, replicas=tuple(each for each in NODES if each != removed), isr=isr, leader=leader)
+        self.controller.elect_where_leaderless()
 
     # Invariants.
 
@@ -525,8 +451,8 @@ class Walk:
                 applied = broker.node.image.partition(key)
                 assert applied is None or partition.partition_epoch >= applied.partition_epoch, "a partition epoch went back"
                 leader = partition.leader
-                if leader is not None and leader.epoch == self.registration(topic).leader_epoch:
-                    assert self.registration(topic).leader == broker.node_id
+                if leader is not None and leader.epoch == self.controller.registration(topic).leader_epoch:
+                    assert self.controller.registration(topic).leader == broker.node_id
                     assert leader.under_min_isr or leader.maximal_isr >= history.electable, "D3: an electable replica is not counted"
         for broker in self.world.running():
             broker.check_logs(only_rewritten=True)
@@ -559,7 +485,7 @@ class Walk:
 
     def has_converged(self) -> bool:
         for topic, key in self.keys.items():
-            registration = self.registration(topic)
+            registration = self.controller.registration(topic)
             end_offset = self.world[registration.leader].partition(key).log.log_end_offset
             for node_id in registration.replicas:
                 partition = self.world[node_id].partition(key)

@@ -130,11 +130,13 @@ inflate(Compression[sys.argv[1]], frame, 2**30)
 @pytest.mark.parametrize("free_bytes", [0, 3 * MEGABYTE // 2, 8 * MEGABYTE])
 @pytest.mark.parametrize("codec", CODECS)
 def test_a_lack_of_memory_is_not_corruption(codec: Compression, free_bytes: int) -> None:
-    """The cleaner would keep the batch unread, and still remove the tombstones of its keys. Rust may abort the process instead."""
-    command = [sys.executable, "-c", DECOMPRESS_WITH_LITTLE_MEMORY, codec.name, str(free_bytes)]
-    done = subprocess.run(command, input=compress(codec, bytes(32 * MEGABYTE)), capture_output=True)
+    """The cleaner would keep the batch unread, and still remove the tombstones of its keys. A library may panic or abort instead."""
+    command = [sys.executable, "-c", DECOMPRESS_WITH_LITTLE_MEMORY, codec.name]
+    frame = compress(codec, bytes(32 * MEGABYTE))
+    subprocess.run([*command, str(1024 * MEGABYTE)], input=frame, check=True)  # So only the lack of memory makes the next run fail.
+    done = subprocess.run([*command, str(free_bytes)], input=frame, capture_output=True)
+    assert done.returncode != 0
     assert b"CorruptRecord" not in done.stderr
-    assert b"MemoryError" in done.stderr or b"memory allocation of" in done.stderr, done.stderr
 
 
 def test_a_library_that_cannot_be_loaded_is_not_corruption(monkeypatch: pytest.MonkeyPatch) -> None:

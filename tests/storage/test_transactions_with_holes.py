@@ -181,6 +181,30 @@ class Walk:
         assert self.world.log.damage.is_in_doubt or not is_damaged
         assert self.right_outcomes() >= right_before
 
+    def truncate(self) -> None:
+        log = self.world.log
+        offsets = [offset for offset in self.batches if log.log_start_offset < offset < log.log_end_offset]
+        if offsets:
+            log.truncate_to(self.rng.choice(offsets), Reason.DIVERGENCE)
+
+    def knowledge(self) -> set[tuple[str, int]]:
+        """Returns what the log derives from its files."""
+        damage = self.world.log.damage
+        offsets = range(self.world.log.log_start_offset, self.world.log.log_end_offset)
+        holes = {offset: hole for offset in offsets if (hole := damage.hole_at(offset))}
+        kept = [header for transaction in self.transactions for header in transaction.headers if header.last_offset in offsets]
+        needed_markers = {(header.producer_id, offset) for header in kept for offset in offsets if header.last_offset < offset}
+        return {
+            *(("accepted" if damage.is_accepted(hole) else "damaged", offset) for offset, hole in holes.items()),
+            *(
+                ("lost commit", producer_id)
+                for offset, producer_id in damage.lost_commits.items()
+                if (producer_id, offset) in needed_markers
+            ),
+            *(("right outcome", offset) for offset in self.right_outcomes()),
+            *(("right sequence", producer_id) for producer_id in self.right_sequences()),
+        }
+
     def fetch_rest(self) -> None:
         """Appends the original batches after the end of the log, perhaps after a restart."""
         if self.rng.random() < 0.5:
@@ -279,8 +303,22 @@ def run_seed_with_returned_file(seed: int) -> None:
     walk.undo_new_damage()
 
 
+def run_seed_with_restart(seed: int) -> None:
+    """A running log updates what it has derived, and a start derives it anew. If the start finds anything else, one of them is wrong."""
+    walk = Walk(seed)
+    for _ in range(walk.rng.randint(10, 30)):
+        walk.write()
+    walk.destroy_adjacent_batches()
+    accept_end(walk.world.log, leader_epoch=None)
+    for _ in range(walk.rng.randint(1, 3)):
+        walk.rng.choice((walk.truncate, walk.truncate, walk.delete_records, walk.world.give_up_holes))()
+    while_running = walk.knowledge()
+    walk.stop_and_restart()
+    assert walk.knowledge() - while_running == set()
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize("run", [run_seed, run_seed_with_truncation, run_seed_with_returned_file])
+@pytest.mark.parametrize("run", [run_seed, run_seed_with_truncation, run_seed_with_returned_file, run_seed_with_restart])
 @pytest.mark.parametrize("part", range(4))
 def test_corruption_changes_no_outcome(part: int, run: Callable[[int], None]) -> None:
     for seed in range(part * 500, part * 500 + 500):

@@ -85,8 +85,12 @@ class LogDamage:
             return True
 
     def is_accepted(self, hole: Hole) -> bool:
-        """Returns whether an operator has accepted the loss of a hole's records."""
-        return any(each.start_offset <= hole.start_offset and hole.end_offset <= each.end_offset for each in self._accepted)
+        """Returns whether an operator has accepted the loss of all offsets of a hole. A start may have merged several holes into it."""
+        accepted_end_offset = hole.start_offset
+        for each in sorted(self._accepted, key=lambda each: each.start_offset):
+            if each.start_offset <= accepted_end_offset < each.end_offset:
+                accepted_end_offset = each.end_offset
+        return accepted_end_offset >= hole.end_offset
 
     def hole_at(self, offset: int) -> Hole | None:
         """Returns the hole that contains `offset`, or None."""

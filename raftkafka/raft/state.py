@@ -92,7 +92,7 @@ class RaftState:
     @property
     def is_voter(self) -> bool:
         """Whether this node, with its current directory id, is in the voter set."""
-        return self._is_in(self.voters)
+        return self.is_in(self.voters)
 
     @property
     def is_rejoining(self) -> bool:
@@ -109,9 +109,10 @@ class RaftState:
         if self.is_rejoining:
             return self.is_voter and self.log.end_offset >= self.required_end_offset
         is_uncommitted = self.history.last_change >= self.high_watermark
-        return self.is_voter or (is_uncommitted and self._is_in(self.history.before_last_change))
+        return self.is_voter or (is_uncommitted and self.is_in(self.history.before_last_change))
 
-    def _is_in(self, voters: VoterSet) -> bool:
+    def is_in(self, voters: VoterSet) -> bool:
+        """Returns whether this node, with its current directory id, is in a voter set."""
         own = voters.get(self.node_id)
         return own is not None and (own.matches_directory(self.directory_id) or self.config.unsafe_skips(Rule.IDENTIFY_VOTERS_BY_DIRECTORY))
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import random
 from typing import Any
 
+import pytest
+
 from raftkafka.base.ids import NodeId
 from raftkafka.base.never import NEVER_MS
 from raftkafka.broker.quorum.control_frames import ControlRequest, Forward, ForwardReply
@@ -25,6 +27,7 @@ LEADER, OWN = NodeId(1), NodeId(4)
 OWN_DIRECTORY, OTHER_DIRECTORY, LEADERS_DIRECTORY = b"4" * 16, b"x" * 16, b"1" * 16
 HERE: tuple[Endpoint, ...] = (("CONTROLLER", "here", 9093),)
 LEADER_ALONE: VoterSet = {LEADER: Voter(directory_id=LEADERS_DIRECTORY)}
+WITH_OWN: VoterSet = {**LEADER_ALONE, OWN: Voter(directory_id=OWN_DIRECTORY, endpoints=HERE)}
 REQUESTS = {80: AddRaftVoterRequest, 81: RemoveRaftVoterRequest, 82: UpdateRaftVoterRequest}
 
 
@@ -151,11 +154,34 @@ def test_no_request_in_a_static_quorum() -> None:
 def test_removed_voter_does_not_rejoin_until_it_restarts() -> None:
     """As in Apache Kafka 4.3, a controller process joins at most once."""
     controller = Controller()
-    controller.replicate({**LEADER_ALONE, OWN: Voter(directory_id=OWN_DIRECTORY, endpoints=HERE)})
+    controller.replicate(WITH_OWN)
     assert controller.sent_requests() == []
     controller.replicate(LEADER_ALONE)
     assert controller.sent_requests(200) == []
     assert controller.voter_auto_join.next_deadline_ms() == NEVER_MS
+
+
+@pytest.mark.parametrize("sees_addition_alone", [True, False])
+def test_voter_that_is_removed_just_after_its_join_does_not_rejoin(sees_addition_alone: bool) -> None:
+    controller = Controller()
+    controller.replicate(LEADER_ALONE)
+    assert len(controller.sent_requests()) == 1
+    controller.respond()
+    if sees_addition_alone:
+        controller.replicate(WITH_OWN, committed=1)
+        assert controller.sent_requests(1) == []
+        controller.replicate(LEADER_ALONE)
+    else:
+        controller.replicate(WITH_OWN, LEADER_ALONE)
+    assert controller.sent_requests(RETRY_MS) == []
+
+
+def test_voter_that_was_removed_before_its_start_joins() -> None:
+    controller = Controller()
+    controller.replicate(WITH_OWN, committed=2)
+    assert controller.sent_requests() == []
+    controller.replicate(LEADER_ALONE)
+    assert len(controller.sent_requests(RETRY_MS)) == 1
 
 
 def test_voter_updates_its_endpoints_and_directory_id() -> None:

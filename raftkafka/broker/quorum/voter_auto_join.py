@@ -65,11 +65,14 @@ class VoterAutoJoin:
     _joins: bool
     """Whether this controller joins the quorum automatically."""
     _in_flight: bool = False
+    _caught_up_offset: int | None = None
+    """The high watermark when this process first caught up. Earlier voter sets say nothing about this process."""
     _has_been_voter: bool = False
     _due_ms: int = NEVER_MS
 
     def quorum_changed(self, now_ms: int) -> None:
         """Schedules a check because the leader or the voters have changed."""
+        self._note_membership()
         if self._may_need_change():
             self._due_ms = min(self._due_ms, now_ms)
 
@@ -83,11 +86,19 @@ class VoterAutoJoin:
         self._due_ms = now_ms + POLL_MS if self._may_need_change() else NEVER_MS
         if self._in_flight or not self._is_up_to_date():
             return
-        state = self._raft.state
-        self._has_been_voter = self._has_been_voter or state.is_voter
+        if self._caught_up_offset is None:
+            self._caught_up_offset = self._raft.state.high_watermark
+        self._note_membership()
         request = self._next_request()
         if request is not None:
             self._send(request, now_ms)
+
+    def _note_membership(self) -> None:
+        """Notes whether this process has been in a committed voter set. A leader begins a change only after it has committed the last."""
+        state = self._raft.state
+        for end_offset in (state.high_watermark, state.history.last_change):
+            if self._caught_up_offset is not None and end_offset >= self._caught_up_offset:
+                self._has_been_voter |= state.is_in(state.history.at(end_offset))
 
     def _may_need_change(self) -> bool:
         state = self._raft.state

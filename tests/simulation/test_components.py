@@ -61,6 +61,10 @@ def test_moved_log_remembers_deleted_batches_after_a_kill(seed: int) -> None:
     SEARCHES["log"].run(seed, NO_RULES)
 
 
+def test_moved_log_may_forget_the_deleted_batch_of_a_fenced_producer() -> None:
+    SEARCHES["log"].run(596774159, NO_RULES)
+
+
 def test_kill_may_forget_the_deleted_batch_of_an_expired_producer() -> None:
     SEARCHES["log"].run(8389, NO_RULES)
 

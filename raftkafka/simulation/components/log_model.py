@@ -108,6 +108,8 @@ class LogModel:
         """
         self.expired_ends: dict[int, int] = {}
         """The same offset for each producer that has expired."""
+        self.superseded: set[ModelBatch] = set()
+        """The batches that left their producer's `recent` ones. It retries none of them, even if a truncation makes one recent again."""
         self.replicated_end = 0
         """The highest high watermark so far. The log has forgotten the transactions that ended below it."""
 
@@ -184,6 +186,7 @@ class LogModel:
         if producer.epoch != batch.producer_epoch:
             producer.epoch = batch.producer_epoch
             producer.epoch_offset = batch.base_offset
+            self.superseded.update(producer.recent)
             producer.recent = []
         producer.last_timestamp = batch.max_timestamp
         if batch.marker is not None:
@@ -193,7 +196,9 @@ class LogModel:
                 producer.transaction.is_aborted = batch.marker is ControlType.ABORT
                 producer.transaction = None
             return
-        producer.recent = [*producer.recent, batch][-RECENT_BATCHES:]
+        producer.recent.append(batch)
+        if len(producer.recent) > RECENT_BATCHES:
+            self.superseded.add(producer.recent.pop(0))
         if batch.is_transactional:
             if producer.transaction is None:
                 producer.transaction = ModelTransaction(producer_id=batch.producer_id, first_offset=batch.base_offset)

@@ -551,9 +551,10 @@ class LogSearch:
         require(not forgotten, "duplicates", f"the log has forgotten the deleted batches with these (producer id, offset): {forgotten}")
 
     def _last_deleted_batches(self) -> set[tuple[int, int]]:
-        """Returns the (producer id, last offset) of each producer's last batch, if it is deleted and the producer has not expired."""
+        """Returns the (producer id, last offset) of each producer's last batch, if it is deleted and the producer may still retry it."""
         model = self._model
         last_batches = {(entry.producer_id, entry.batches[-1].last_offset) for entry in self._log.producers.entries if entry.batches}
+        last_batches -= {(batch.producer_id, batch.next_offset - 1) for batch in model.superseded}
         return {(each, offset) for each, offset in last_batches if model.expired_ends.get(each, 0) <= offset < model.start_offset}
 
     def _kill_mid_step(self) -> None:

@@ -615,6 +615,8 @@ def test_regression_with_fixed_plan(name: str) -> None:
         pytest.param("search", 900210589, id="moves on slow disks that have thousands of segment files to fsync"),
         pytest.param("search", 395922613, id="a cooperative member that gets ILLEGAL_GENERATION after a downgrade and an upgrade"),
         pytest.param("search", 312264979, id="a power failure of the last in-sync replica before any node has loaded the metadata"),
+        pytest.param("search", 596773576, id="a voter that is removed just after it has joined"),
+        pytest.param("search", 596773859, id="an ISR change that is committed together with the deletion of its topic"),
     ],
 )
 @pytest.mark.long

@@ -133,7 +133,7 @@ class PartitionMemory:
     mirrors: dict[NodeId, LogMirror] = attrs.field(factory=dict)
     """The log of each replica, including replicas whose process has exited."""
     registration: PartitionRegistration | None = None
-    """The partition's state in the latest committed metadata."""
+    """The partition's state in the latest committed metadata. It is None after the deletion of its topic."""
     min_isr: int = 1
     losses: int = 0
     """The number of times that a machine with a replica lost data."""

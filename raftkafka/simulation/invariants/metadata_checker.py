@@ -44,6 +44,10 @@ class MetadataChecker:
             restarted[node_id] = now is None or now.broker_epoch != broker.broker_epoch
             if now is not None and now is not broker:
                 metadata.broker_epochs_monotonic(node_id, broker, now)
+        # A change that was committed together with the deletion of its topic appears in no image, so the last one may be outdated.
+        for topic_id, topic in before.topics.by_id.items():
+            for index in () if topic_id in after.topics.by_id else topic.partitions:
+                memory.partition(PartitionKey(topic_id, index)).registration = None
         brokers_changed = after.brokers is not before.brokers
         policies = TopicPolicy(before, self._settings), TopicPolicy(after, self._settings)
         for topic_id, topic in after.topics.by_id.items():

@@ -249,8 +249,7 @@ class ReplicaChecker:
                 self._elected(view, memory)
         replicas.fetcher_sanity(view, self._components.replicas.fetched_from(memory.key))
         registration = memory.registration
-        # A change that was committed together with the deletion of its topic appears in no metadata image.
-        if registration is not None and memory.key.topic_id in self._memory.image.topics.by_id:
+        if registration is not None:
             raft.broker_state_is_committed(view.name, view.node_id, view.partition_epoch, registration.partition_epoch)
 
     def _elected(self, view: ReplicaView, memory: PartitionMemory) -> None:

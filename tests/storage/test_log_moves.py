@@ -596,6 +596,20 @@ def test_move_starts_again_if_its_source_restarts_at_a_lower_offset() -> None:
     assert world.found() == world.values
 
 
+def test_moved_log_remembers_the_deleted_batch_of_a_producer_whose_later_batch_is_truncated() -> None:
+    world = World(3)
+    sent = [produced(b"value", producer_id=7, producer_epoch=0, base_sequence=sequence) for sequence in range(2)]
+    for batch in (sent[0], produced(b"unrelated"), sent[1]):
+        world.log.append_as_leader(bytearray(batch), leader_epoch=0, wall_ms=1000)
+    world.log.advance_log_start(1)
+    world.manager.move(PLACE, "b" if world.where == "a" else "a")
+    finish_move(world)
+    assert world.moved == 1
+    world.log.truncate_to(2, Reason.DIVERGENCE)
+    world.log.append_as_leader(bytearray(sent[0]), leader_epoch=1, wall_ms=1000)
+    assert world.log.log_end_offset == 2
+
+
 @pytest.mark.parametrize("aborts_before_move", [False, True])
 def test_moved_log_knows_where_a_transaction_began_that_it_has_deleted_in_part(aborts_before_move: bool) -> None:
     """An operator may put the deleted segments back, and only the transaction index then tells that their records were aborted."""

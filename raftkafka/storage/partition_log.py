@@ -37,7 +37,7 @@ from raftkafka.storage.bounds_file import UNKNOWN_OFFSET, BoundsRow, LogBounds
 from raftkafka.storage.checkpoints import COMPACTED_KEYS_FILE, GENERATION_FILE, LEADER_EPOCH_FILE, OFFSET_GAPS_FILE, PARTITION_METADATA_FILE
 from raftkafka.storage.cleaner import swap as cleaner_swap
 from raftkafka.storage.damage.holes import PLACEHOLDER_SEQUENCE, Hole, shows_hole
-from raftkafka.storage.damage.lost_commits import LostCommit, finding_lost_commits, placed_commits
+from raftkafka.storage.damage.lost_commits import finding_lost_commits
 from raftkafka.storage.damage.markers import covering_batches, known_markers, marker_of, pass_deleted_holes, uncommitted_transactions
 from raftkafka.storage.damage.snapshots import HoleSnapshots
 from raftkafka.storage.damage.state import LogDamage
@@ -419,7 +419,6 @@ class PartitionLog:
         self._check_online()
         self.roll()
         missing = self._segments.active
-        open_before = self.producers.open_transactions()
         with _OfflineOnFailure(self):
             missing.create_file()  # If this is the first segment, the log would otherwise seem to start later.
             found = self._skip_known_part(records)
@@ -432,11 +431,10 @@ class PartitionLog:
             missing.reindex([], [hole], end_offset=end_offset)
             self.log_end_offset = end_offset
         self._roll_after_hole()
-        still_open = set(self.producers.open_transactions())
-        ended = [LostCommit(producer_id, [hole]) for producer_id, offset in open_before if (producer_id, offset) not in still_open]
-        earlier = {offset: producer_id for offset, producer_id in self.damage.lost_commits.items() if offset < hole.start_offset}
-        self.damage.lost_commits = earlier | placed_commits(ended, self._known_markers(hole))
         self._update_holes()
+        if any(header.is_control for _, header in batches(records)):  # Otherwise the hole ends no transaction, which saves a walk.
+            with _DamagedOnFailure(self):
+                run_to_completion(self.deriving_lost_commits())
 
     def _skip_known_part(self, records: Buffer) -> list[tuple[int, BatchHeader]]:
         """Returns the batches of a hole that are beyond this log. The markers among the others still end transactions from before it."""
@@ -517,13 +515,10 @@ class PartitionLog:
         """Returns batches without records, with which a reader passes a hole."""
         end_offset = min(end_offset, hole.end_offset)
         kinds = {offset: (producer_id, ControlType.COMMIT) for offset, producer_id in self.damage.lost_commits.items()}
-        kinds |= self._known_markers(hole)
+        kinds |= known_markers(self.aborted_transactions(hole.start_offset, hole.end_offset), self.producers)
         markers = {offset: marker_of(*kind, self.producers) for offset, kind in kinds.items() if start_offset <= offset < end_offset}
         data = covering_batches(markers, self.epochs, start_offset=start_offset, end_offset=end_offset)
         return LogRead((data,), len(data), end_offset)
-
-    def _known_markers(self, hole: Hole) -> dict[int, tuple[int, ControlType]]:
-        return known_markers(self.aborted_transactions(hole.start_offset, hole.end_offset), self.producers)
 
     def read_unchecked(self, header: BatchHeader, position: int) -> LogRead:
         """Returns a batch of a hole as it is stored."""
@@ -606,9 +601,9 @@ class PartitionLog:
         self._flush.truncated(self._segments.active.base_offset)
         if any(hole.end_offset == end_offset for hole in self._segments.active.holes):
             self._roll_after_hole()
-        with _OfflineOnFailure(self):  # A removed marker or hole may have stood in for a commit marker that an earlier hole has lost.
-            run_to_completion(self.deriving_lost_commits())
         self._want_flush()
+        with _DamagedOnFailure(self):  # A removed marker or hole may have stood in for a commit marker that an earlier hole has lost.
+            run_to_completion(self.deriving_lost_commits())
         return True
 
     def truncate_fully_and_start_at(self, offset: int, disposal: Disposal) -> None:

@@ -1421,6 +1421,18 @@ def test_truncation_that_finds_a_corrupt_commit_marker_keeps_the_snapshot_that_p
     assert read_committed(world) == [b"committed"]
 
 
+def test_truncation_of_a_log_with_a_hole_keeps_it_online_if_it_meets_new_corruption() -> None:
+    world = filled()
+    hole_place, (path, position) = place_of(world, 20), place_of(world, 1)
+    stop(world, "stopped")
+    world.disk.overwrite_externally(*hole_place, bytes(HEADER_SIZE))
+    world.restart()
+    world.disk.overwrite_externally(path, position, bytes(HEADER_SIZE))
+    with pytest.raises(ApiError):
+        world.log.truncate_to(world.log.log_end_offset - 1, Reason.DIVERGENCE)
+    assert (world.log.offline_reason, world.log.damage.needs_examination) == (None, True)
+
+
 def test_follower_gets_the_commit_marker_of_a_hole_after_the_truncation_of_the_next_commit() -> None:
     """Until the truncation, the later marker also ends the first transaction."""
     world = LogWorld(ONE_SEGMENT)

@@ -14,10 +14,10 @@ import pytest
 from raftkafka.base.scheduler import run_to_completion
 from raftkafka.storage import producer_snapshots
 from raftkafka.storage.damage.lost_end import accept_end
-from raftkafka.storage.record_batch import HEADER_SIZE, BatchHeader, ControlType
+from raftkafka.storage.record_batch import HEADER_SIZE, BatchHeader, ControlType, read_base_offset
 from raftkafka.storage.removal import Reason
 from tests.storage.log_world import DIRECTORY, SMALL, LogWorld
-from tests.storage.test_holes import ONE_SEGMENT, STOPS, place_of, stop
+from tests.storage.test_holes import ONE_SEGMENT, STOPS, copy_hole, place_of, stop
 
 TRANSACTIONAL_IDS = (7, 8)
 IDEMPOTENT_ID = 9
@@ -181,11 +181,21 @@ class Walk:
         assert self.world.log.damage.is_in_doubt or not is_damaged
         assert self.right_outcomes() >= right_before
 
-    def truncate(self) -> None:
+    def truncate(self, *, after_offset: int = 0) -> None:
         log = self.world.log
-        offsets = [offset for offset in self.batches if log.log_start_offset < offset < log.log_end_offset]
+        offsets = [offset for offset in self.batches if max(log.log_start_offset, after_offset) < offset < log.log_end_offset]
         if offsets:
             log.truncate_to(self.rng.choice(offsets), Reason.DIVERGENCE)
+
+    def continue_with_copy(self) -> None:
+        """Lets a new follower copy the log, and take its place."""
+        self.world = follow(LogWorld(self.rng.choice((ONE_SEGMENT, SMALL))), self.world)
+
+    def truncate_and_follow_copy(self) -> None:
+        """Truncates the log in or after its last hole, and fetches the rest again. An earlier truncation can lose an outcome."""
+        leader = follow(LogWorld(self.world.config), self.world)
+        self.truncate(after_offset=max((hole.start_offset for hole in self.world.log.damage.holes), default=0))
+        follow(self.world, leader)
 
     def knowledge(self) -> set[tuple[str, int]]:
         """Returns what the log derives from its files."""
@@ -269,6 +279,19 @@ class Walk:
                     assert is_aborted or is_held_back, f"the uncommitted batch at {header.base_offset} is served"
 
 
+def follow(follower: LogWorld, leader: LogWorld) -> LogWorld:
+    """Lets a follower fetch up to the end of its leader's log, and returns it."""
+    while (offset := follower.log.log_end_offset) < leader.log.log_end_offset:
+        hole = leader.log.damage.hole_at(offset)
+        if hole is not None and not leader.log.damage.is_accepted(hole):
+            copy_hole(follower, leader, hole)
+            continue
+        batch = bytes(leader.log.read(offset if hole is None else hole.start_offset, max_bytes=1).records[0])
+        follower.log.truncate_to(read_base_offset(batch), Reason.DIVERGENCE)  # The follower may end within an accepted hole.
+        follower.log.append_as_follower(batch)
+    return follower
+
+
 def run_seed(seed: int) -> None:
     walk = Walk(seed)
     for _ in range(walk.rng.randint(4, 14)):
@@ -317,8 +340,26 @@ def run_seed_with_restart(seed: int) -> None:
     assert walk.knowledge() - while_running == set()
 
 
+def run_seed_with_followers(seed: int) -> None:
+    """However often a hole is copied, each transaction keeps the outcome that the first damaged log knew."""
+    walk = Walk(seed)
+    for _ in range(walk.rng.randint(10, 30)):
+        walk.write()
+    walk.destroy_adjacent_batches()
+    if walk.world.log.damage.expected_end_offset:
+        return
+    steps = (walk.truncate_and_follow_copy, walk.truncate_and_follow_copy, walk.stop_and_restart, walk.world.give_up_holes)
+    for _ in range(walk.rng.randint(1, 3)):
+        right_before = walk.right_outcomes()
+        walk.rng.choice(steps)()
+        walk.continue_with_copy()
+        assert walk.right_outcomes() >= right_before
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize("run", [run_seed, run_seed_with_truncation, run_seed_with_returned_file, run_seed_with_restart])
+@pytest.mark.parametrize(
+    "run", [run_seed, run_seed_with_truncation, run_seed_with_returned_file, run_seed_with_restart, run_seed_with_followers]
+)
 @pytest.mark.parametrize("part", range(4))
 def test_corruption_changes_no_outcome(part: int, run: Callable[[int], None]) -> None:
     for seed in range(part * 500, part * 500 + 500):

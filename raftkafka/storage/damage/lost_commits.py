@@ -26,7 +26,7 @@ from raftkafka.storage.segments import SegmentList
 
 
 @attrs.frozen
-class LostCommit:
+class _LostCommit:
     """A commit marker that was in one of these holes."""
 
     producer_id: int
@@ -49,7 +49,7 @@ def finding_lost_commits(
     known = known_markers(aborts, producers)
     outcomes = _Outcomes(aborts, producers)
     holes: list[Hole] = []
-    lost: list[LostCommit] = []
+    lost: list[_LostCommit] = []
     awaiting_commit: dict[int, int] = {}  # producer id -> the number of holes before its last committed batch
     for count, item in enumerate((item for segment in segments for item in segment.walk_with_holes()), 1):
         if count % BATCHES_PER_STEP == 0:
@@ -66,14 +66,14 @@ def finding_lost_commits(
             segment = segments.at(header.base_offset)
             marker = read_end_transaction_marker(segment.read_batch(position, header)) if header.is_control else None
             if marker is None or marker.control_type is not ControlType.COMMIT:
-                lost.append(LostCommit(header.producer_id, candidates))
-    lost += [LostCommit(producer_id, holes[first:]) for producer_id, first in awaiting_commit.items() if first < len(holes)]
-    placed = placed_commits(lost, known)
-    earlier = [LostCommit(each.producer_id, [hole]) for each in lost if (hole := snapshots.ending_hole(each.producer_id, each.holes))]
-    return placed | placed_commits(earlier, known | {offset: (producer_id, ControlType.COMMIT) for offset, producer_id in placed.items()})
+                lost.append(_LostCommit(header.producer_id, candidates))
+    lost += [_LostCommit(producer_id, holes[first:]) for producer_id, first in awaiting_commit.items() if first < len(holes)]
+    placed = _placed(lost, known)
+    earlier = [_LostCommit(each.producer_id, [hole]) for each in lost if (hole := snapshots.ending_hole(each.producer_id, each.holes))]
+    return placed | _placed(earlier, known | {offset: (producer_id, ControlType.COMMIT) for offset, producer_id in placed.items()})
 
 
-def placed_commits(lost: Sequence[LostCommit], known: Mapping[int, tuple[int, ControlType]]) -> dict[int, int]:
+def _placed(lost: Sequence[_LostCommit], known: Mapping[int, tuple[int, ControlType]]) -> dict[int, int]:
     """Returns the producer id of each lost commit marker by its new offset. It leaves out those that a `known` marker replaces."""
     known_offsets = defaultdict(list)
     for offset, (producer_id, _) in known.items():

@@ -25,7 +25,7 @@ from raftkafka.storage.damage.markers import uncommitted_transactions
 from raftkafka.storage.partition_log import LogRead, PartitionLog
 
 RETURN_GRACE_MS = 5_000
-"""How long a damaged leader expects an intact replica that is down. When a whole cluster starts, its nodes do not return together."""
+"""How long a damaged replica expects an intact replica that is down. When a whole cluster starts, its nodes do not return together."""
 
 
 def unaccepted_hole_at(partition: Partition, offset: int) -> Hole | None:
@@ -107,8 +107,7 @@ def serves_holes(replicas: Replicas, partition: Partition) -> bool:
     intact = _intact_replicas(replicas, partition)
     if any(replicas.is_eligible_for_isr(node_id, -1, partition.key) for node_id in intact):
         return False
-    leader = partition.leader
-    return not intact or leader is None or replicas.throttle.now_ms >= leader.elected_ms + RETURN_GRACE_MS
+    return not intact or replicas.throttle.now_ms >= partition.epoch_began_ms + RETURN_GRACE_MS
 
 
 def _expects_successor(replicas: Replicas, partition: Partition, follower_id: int) -> bool:

@@ -63,6 +63,7 @@ class Partition:
         "bytes_in",
         "bytes_out",
         "disk_acks",
+        "epoch_began_ms",
         "fetches",
         "high_watermark",
         "is_leaving",
@@ -95,6 +96,8 @@ class Partition:
         self.high_watermark = max(log.log_start_offset, min(high_watermark, log.log_end_offset))
         self.leader_id: NodeId = NO_NODE
         self.leader_epoch = -1
+        self.epoch_began_ms = 0
+        """When this process learned of the leader epoch."""
         self.partition_epoch = -1
         self.leader: Leader | None = None
         self.state_changed = False
@@ -257,7 +260,6 @@ class Leader:
         "_lag_max_ms",
         "_replicas",
         "_unsafe_concurrent_proposals",
-        "elected_ms",
         "epoch",
         "expansion_blocked",
         "followers",
@@ -276,7 +278,6 @@ class Leader:
     ) -> None:
         self.partition = partition
         self.epoch = registration.leader_epoch
-        self.elected_ms = now_ms
         self.start_offset = partition.log.log_end_offset
         self.followers: dict[NodeId, FollowerProgress] = {}
         self.isr: tuple[NodeId, ...] = ()

@@ -231,6 +231,8 @@ class Transitions:
         has_missed_epoch = registration.leader_epoch > partition.leader_epoch + 1
         if has_missed_epoch or registration.leader != partition.leader_id:  # Even the same leader may have followed another meanwhile.
             partition.leader_deleted_end_offset = UNKNOWN_OFFSET
+        if registration.leader_epoch > partition.leader_epoch:
+            partition.epoch_began_ms = now_ms
         partition.leader_epoch = registration.leader_epoch
         self._accept_losses(partition, registration)
         if registration.elr:  # It may follow from a higher minimum, under which the high watermark must stop before `_configure` runs.

@@ -176,6 +176,19 @@ def test_partition_without_an_intact_replica_serves_what_apache_kafka_serves(dam
     assert cluster.consumed() == [*served, b"new", b"newer"]
 
 
+def test_follower_lets_its_consumers_wait_for_an_intact_replica_as_long_as_the_leader_does() -> None:
+    cluster = DamagedCluster()
+    cluster.stop((3, 2, 1))
+    for node_id in (1, 2):
+        DAMAGES["middle segment removed"](cluster.machine(node_id).disk)
+    cluster.start(1, 2, run_ms=4_000)
+    assert set(cluster.partition.isr) == {1, 2}
+    replicas = [cluster.components(node_id).replicas for node_id in (1, 2)]
+    assert [each.serves_holes(each.hosted[cluster.key]) for each in replicas] == [False, False]
+    cluster.world.run_for(6_000)
+    assert [each.serves_holes(each.hosted[cluster.key]) for each in replicas] == [True, True]
+
+
 def test_consumer_gets_a_corrupt_batch_and_skips_the_missing_ones_after_it() -> None:
     cluster = DamagedCluster((1,), min_isr=1)
     cluster.stop([1])

@@ -182,6 +182,7 @@ class LogSegment:
                 break
         length = limit - position
         if length <= 0:
+            self._verify_next(position, epochs, start_offset=base_offset)
             return b"", next_offset
         if length <= max_bytes:
             data: Buffer = self._read(position, length)
@@ -193,7 +194,9 @@ class LogSegment:
             if len(data) < HEADER_SIZE or data[_MAGIC_POSITION] != MAGIC:
                 raise CorruptRecord(f"{self.log_path}: no batch at position {position}")
             if verify_all or (position < self._unverified_end and position + len(data) > self._unverified_start):
-                self._verify_batches(data, position, epochs, start_offset=base_offset)
+                verified_end_offset = self._verify_batches(data, position, epochs, start_offset=base_offset)
+                if verified_end_offset < next_offset:
+                    self._verify_next(position + len(data), epochs, start_offset=verified_end_offset)
             self._remember(next_offset, position + len(data))
         return data, next_offset
 
@@ -580,8 +583,8 @@ class LogSegment:
             raise CorruptRecord(f"{self.log_path}: the file ends within the batch at position {position}")
         return batch, header.next_offset
 
-    def _verify_batches(self, data: Buffer, position: int, epochs: LeaderEpochCache, *, start_offset: int) -> None:
-        """Raises `CorruptRecord` unless the batches that were read at `position` are intact.
+    def _verify_batches(self, data: Buffer, position: int, epochs: LeaderEpochCache, *, start_offset: int) -> int:
+        """Returns the end offset of the batches that were read at `position`. Raises `CorruptRecord` unless they are intact.
 
         No checksum covers their offsets and epochs. They must be in order between `start_offset` and the next batch, and match `epochs`.
         """
@@ -604,6 +607,12 @@ class LogSegment:
             raise CorruptRecord(f"{self.log_path} at position {position + inside}: {error}") from None
         if position <= self._unverified_start < end:
             self._unverified_start = min(end, self._unverified_end)
+        return end_offset
+
+    def _verify_next(self, position: int, epochs: LeaderEpochCache, *, start_offset: int) -> None:
+        """Verifies the batch before which a read has stopped. If its offsets were wrong, the reader would stall or skip records."""
+        if position < self.size_bytes and not any(hole.position == position for hole in self.holes):
+            self._verify_batches(self.read_batch(position, self._header_at(position)), position, epochs, start_offset=start_offset)
 
     def _header_at(self, position: int) -> BatchHeader:
         for _, header in self._headers(position):

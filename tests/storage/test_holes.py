@@ -921,6 +921,21 @@ def test_read_never_skips_a_batch_whose_base_offset_is_too_low(has_gaps: bool) -
             world.log.read(offset, max_bytes=1 << 20)
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("max_bytes", [1, 200, 1 << 20])
+@pytest.mark.parametrize("offset", [4, 5, 6])
+def test_no_flipped_bit_in_a_header_lets_reads_stall_or_skip_records(offset: int, max_bytes: int) -> None:
+    """Each read continues where the last one says that it ended, as a share group does. It gets all records, or an error."""
+    for byte, bit, length in product(range(HEADER_SIZE), (1, 16), (1, 2)):
+        world = filled()
+        path, position = place_of(world, offset)
+        stop(world, "stopped")
+        world.disk.overwrite_externally(path, position + byte, bytes([world.disk.read_file(path)[position + byte] ^ bit]))
+        world.restart()
+        with contextlib.suppress(ApiError):
+            assert world.values(end_offset=offset + length, max_bytes=max_bytes) == VALUES[: offset + length], (byte, bit, length)
+
+
 def test_wrong_leader_epoch_for_a_hole_does_not_hide_intact_batches() -> None:
     world = filled(ONE_SEGMENT)
     path, position = place_of(world, 15)

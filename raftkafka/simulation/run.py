@@ -315,8 +315,7 @@ class Run:
         if clients.shares is not None:
             shares = clients.shares
             shares.catch_up()
-            self.world.run_until(lambda: not shares.unread(reader.logs, log_start_offsets(self.world)), timeout_ms=liveness_ms)
-            everything_is_read(shares.unread(reader.logs, log_start_offsets(self.world)))
+            self._require_share_progress(lambda: shares.unread(reader.logs, log_start_offsets(self.world)))
         clients.stop_reading()
         # the checks below may query any broker
         self._wait(lambda: not nodes_with_stale_metadata(self.world), "not every broker applied the latest metadata")
@@ -343,6 +342,14 @@ class Run:
         if self._settling is not None:
             self._settling.require_convergence(liveness_ms)
         return [Violation(text, invariant="batches") for text in violations_of(clients.recording.sent, reader.logs)]
+
+    def _require_share_progress(self, unread: Callable[[], list[str]]) -> None:
+        """Waits for the share group for as long as it advances. Producers can leave any backlog while a slow disk delays a recovery."""
+        before: list[str] = []
+        while (remaining := unread()) and remaining != before:
+            before = remaining
+            self.world.run_until(lambda: not unread(), timeout_ms=self.profile.liveness_ms)
+        everything_is_read(remaining)
 
     def _check_history(self) -> list[Violation]:
         """Runs the history checker. This must follow the read-back, or unread records would count as lost."""

@@ -32,7 +32,7 @@ class Refetch:
     next_offset: int = -1
     last_epoch: int = -1
     lacked_by_leader: list[range] = attrs.field(factory=list)
-    """The offsets that the leader has not shown, although the follower can read a record among them."""
+    """The offsets that the leader has not shown, although the follower can read a record or a marker among them."""
     leader_lacks_hole: bool = False
     """Whether the leader has shown neither a record nor a marker for some offset of the follower's holes."""
     has_diverged: bool = False
@@ -72,17 +72,17 @@ class Refetch:
             if not has_records(header):
                 # The cleaner keeps the timestamp of a batch that it empties, and never turns a record into a marker.
                 may_be_cleaned = log.may_be_compacted and header.max_timestamp != NO_TIMESTAMP and not header.is_control
-                self._skip_to(log, header.next_offset, is_expected=may_be_cleaned, is_marker=header.is_control)
+                self._skip_to(log, header.next_offset, is_expected=may_be_cleaned, marker=header if header.is_control else None)
             elif _has_other_batch(log, header):
                 self.has_diverged = True
             self.next_offset = max(self.next_offset, header.next_offset)
 
-    def _skip_to(self, log: PartitionLog, offset: int, *, is_expected: bool, is_marker: bool = False) -> None:
-        """Advances past offsets for which the leader has no records."""
+    def _skip_to(self, log: PartitionLog, offset: int, *, is_expected: bool, marker: BatchHeader | None = None) -> None:
+        """Advances past offsets for which the leader has no records. It may have a transaction marker there."""
         if offset > self.next_offset:
-            if not is_expected and _can_read_records(log, start_offset=self.next_offset, end_offset=offset):
+            if not is_expected and _can_read_more(log, marker, start_offset=self.next_offset, end_offset=offset):
                 self.lacked_by_leader.append(range(self.next_offset, min(offset, log.log_end_offset)))
-            if not is_expected and not is_marker:
+            if not is_expected and marker is None:
                 holes = log.damage.holes
                 self.leader_lacks_hole |= any(self.next_offset < hole.end_offset and hole.start_offset < offset for hole in holes)
             self.next_offset = offset
@@ -102,8 +102,13 @@ def deleted_end_offset_of(result: FetchPartitionResult) -> int:
     return result.last_stable_offset if is_out_of_range and result.last_stable_offset >= 0 else result.log_start_offset
 
 
-def _can_read_records(log: PartitionLog, *, start_offset: int, end_offset: int) -> bool:
-    """Returns whether a log has a readable record of a producer between these offsets. Raises `ApiError`."""
+def _can_read_more(log: PartitionLog, marker: BatchHeader | None, *, start_offset: int, end_offset: int) -> bool:
+    """Returns whether a log has a readable record between these offsets, or another marker than the leader's. Raises `ApiError`."""
+
+    def is_more(own: BatchHeader) -> bool:
+        is_same_marker = own.is_control and marker is not None and own.producer_id == marker.producer_id
+        return own.record_count > 0 and own.base_offset < end_offset and not is_same_marker
+
     offset = max(start_offset, log.log_start_offset)
     while offset < min(end_offset, log.log_end_offset):
         hole = log.damage.hole_at(offset)
@@ -111,7 +116,7 @@ def _can_read_records(log: PartitionLog, *, start_offset: int, end_offset: int) 
             offset = hole.end_offset
             continue
         read = log.read(offset, max_bytes=1)
-        if any(has_records(header) and header.base_offset < end_offset for buffer in read.records for _, header in batches(buffer)):
+        if any(is_more(header) for buffer in read.records for _, header in batches(buffer)):
             return True
         offset = max(read.next_offset, offset + 1)
     return False

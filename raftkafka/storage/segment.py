@@ -21,7 +21,7 @@ from typing import NamedTuple
 import attrs
 
 from raftkafka.base.disk import Buffer, Disk, DiskFile
-from raftkafka.base.errors import CorruptRecord
+from raftkafka.base.errors import CorruptRecord, DiskError
 from raftkafka.storage.batches.times import TimedRecord, latest_record, timed_records, with_max_timestamp
 from raftkafka.storage.damage.holes import Hole, shows_hole
 from raftkafka.storage.index import MAX_RELATIVE_OFFSET, OffsetIndex, TimeIndex, TransactionIndex
@@ -143,8 +143,10 @@ class LogSegment:
         file = self._file
         if file is None:
             file = self._open(create=True)
-        file.append((buffer,))
         position = self.size_bytes
+        if not position and file.size_bytes:
+            raise DiskError(self.log_path, "the new segment's file has records already, so another program has put it there")
+        file.append((buffer,))
         since_entry = self._bytes_since_index_entry
         boundaries = self._boundaries
         for base_offset, last_offset, size_bytes, max_timestamp in extents:

@@ -936,6 +936,22 @@ def test_no_flipped_bit_in_a_header_lets_reads_stall_or_skip_records(offset: int
             assert world.values(end_offset=offset + length, max_bytes=max_bytes) == VALUES[: offset + length], (byte, bit, length)
 
 
+def test_roll_does_not_append_to_a_file_that_has_come_back_while_the_broker_ran() -> None:
+    world = filled()
+    path, base_offset = world.log.segments.active.log_path, world.log.segments.active.base_offset
+    content = world.disk.read_file(path)
+    stop(world, "stopped")
+    world.disk.remove_externally(path)
+    world.restart()
+    assert world.log.log_end_offset == base_offset
+    world.disk.replace_file(path, content)
+    world.log.roll()
+    with pytest.raises(ApiError):
+        world.append(b"new", epoch=9)
+    world.restart()
+    assert world.values() == VALUES
+
+
 def test_wrong_leader_epoch_for_a_hole_does_not_hide_intact_batches() -> None:
     world = filled(ONE_SEGMENT)
     path, position = place_of(world, 15)

@@ -1078,6 +1078,22 @@ def test_cleaner_leaves_a_log_alone_whose_base_offsets_are_out_of_order(change: 
     assert world.log.size_bytes == size_bytes and world.log.damage.needs_scan
 
 
+@pytest.mark.parametrize("how", STOPS)
+@pytest.mark.parametrize("foreign_count", [1, 3])
+def test_batches_of_another_log_in_a_hole_do_not_extend_the_log(foreign_count: int, how: str) -> None:
+    world = filled(ONE_SEGMENT)
+    path, position = place_of(world, 3)
+    stop(world, how)
+    foreign = [replicated(600 + number, 0, b"foreign") for number in range(foreign_count)]
+    world.disk.overwrite_externally(path, position, b"".join([bytes(HEADER_SIZE), *foreign]))
+    world.restart()
+    world.log.damage.suspect("a read has found a corrupt batch")
+    world.restart()
+    [(start_offset, end_offset)] = world.give_up_holes()
+    assert (start_offset, world.log.log_end_offset) == (3, len(VALUES))
+    assert world.values() == VALUES[:3] + VALUES[end_offset:]
+
+
 def test_batch_inside_a_record_does_not_replace_that_record_when_its_header_is_lost() -> None:
     world = LogWorld(ONE_SEGMENT)
     for offset in range(3):

@@ -125,9 +125,10 @@ class SegmentScanner:
             reaches_end = is_last and header.next_offset >= self._segment.next_offset
             if not (reaches_end or (following is not None and following.base_offset == header.next_offset)):
                 return False
+        skips_recorded_end = skips_offsets and content.end_offset < self._segment.next_offset < header.next_offset
+        if skips_recorded_end and (is_after_hole or following is None):
+            return False  # After a hole, the next batch confirms nothing, because both may be from a misplaced disk block.
         if following is None:
-            if skips_offsets and content.end_offset < self._segment.next_offset < header.next_offset:
-                return False  # The batch would skip the recorded end of the log.
             has_valid_offset = not skips_offsets or is_within_segment or is_after_hole or self._may_have_gaps
             has_far_epoch = content.last_epoch != NO_EPOCH and epoch - content.last_epoch > MAX_EPOCH_LAG
             return has_valid_offset and epoch >= content.last_epoch and (self._is_confirmed(header) or not has_far_epoch)

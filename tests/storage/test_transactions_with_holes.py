@@ -122,10 +122,9 @@ class Walk:
         """Destroys a batch or a segment after the holes, truncates the log there, and fetches the rest again."""
         rng, world = self.rng, self.world
         start_offset = max([world.log.log_start_offset, *(hole.end_offset for hole in world.log.damage.holes)])
-        offsets = [offset for offset in self.batches if start_offset < offset < world.log.log_end_offset]
-        if not offsets:
+        offset = self.choose_batch_after(start_offset)
+        if offset is None:
             return
-        offset = rng.choice(offsets)
         segment = world.log.segments.at(offset)
         path, position = place_of(world, offset)
         right_before = self.right_outcomes()
@@ -166,10 +165,9 @@ class Walk:
     def diverge(self) -> None:
         """Truncates at a batch that may be in a hole or follow one. A member of the ISR must keep every offset before it."""
         log = self.world.log
-        offsets = [offset for offset in self.batches if log.log_start_offset < offset < log.log_end_offset]
-        if not offsets:
+        offset = self.choose_batch_after(0)
+        if offset is None:
             return
-        offset = self.rng.choice(offsets)
         is_damaged = any(hole.start_offset < offset for hole in log.damage.unaccepted_holes)
         # A commit marker may have been in either of two holes, and the truncation may remove the later one.
         removes_hole = any(offset <= hole.start_offset for hole in log.damage.holes)
@@ -182,10 +180,15 @@ class Walk:
         assert self.right_outcomes() >= right_before
 
     def truncate(self, *, after_offset: int = 0) -> None:
+        offset = self.choose_batch_after(after_offset)
+        if offset is not None:
+            self.world.log.truncate_to(offset, Reason.DIVERGENCE)
+
+    def choose_batch_after(self, after_offset: int) -> int | None:
+        """Returns the base offset of a random batch after this offset and after the log start offset, or None if there is none."""
         log = self.world.log
         offsets = [offset for offset in self.batches if max(log.log_start_offset, after_offset) < offset < log.log_end_offset]
-        if offsets:
-            log.truncate_to(self.rng.choice(offsets), Reason.DIVERGENCE)
+        return self.rng.choice(offsets) if offsets else None
 
     def continue_with_copy(self) -> None:
         """Lets a new follower copy the log, and take its place."""

@@ -39,7 +39,8 @@ class CleanedTransactions:
             return False
         self._advance(header.last_offset)
         self._with_data[header.producer_id] = None
-        return header.producer_id in self._aborted
+        aborted = self._aborted.get(header.producer_id)
+        return aborted is not None and header.base_offset <= aborted.last_offset
 
     def add_control_batch(self, header: BatchHeader, marker: EndTransactionMarker | None) -> bool:
         """Records a control batch, and returns whether its transaction has no data left.

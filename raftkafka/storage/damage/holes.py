@@ -40,13 +40,18 @@ class Hole:
 
     @property
     def may_have_markers(self) -> bool:
-        """Whether a transaction marker may have been in the hole. Only the size of a corrupt batch can rule that out."""
-        return not self.headers or any(header.size_bytes in _MARKER_SIZES for header in self.headers)
+        """Whether a transaction marker may have been in the hole."""
+        return not self.headers or any(header.size_bytes in _MARKER_SIZES and not is_transactional_data(header) for header in self.headers)
 
 
 def may_be_marker(header: BatchHeader) -> bool:
     """Returns whether a corrupt batch may be a transaction marker. Its control flag may be the corrupt part."""
     return header.is_control or (header.producer_id >= 0 and header.base_sequence == NO_SEQUENCE)
+
+
+def is_transactional_data(header: BatchHeader) -> bool:
+    """Returns whether a corrupt batch has records of a transaction. A marker looks like that only if two distant fields are corrupt."""
+    return header.producer_id >= 0 and header.is_transactional and not may_be_marker(header)
 
 
 def is_placeholder(header: BatchHeader) -> bool:

@@ -20,6 +20,7 @@ from raftkafka.storage.index import AbortedTransaction
 from raftkafka.storage.leader_epochs import LeaderEpochCache
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.producers import ProducerStates
+from raftkafka.storage.record_batch import ControlType, read_end_transaction_marker
 from raftkafka.storage.recovery.producer_replay import BATCHES_PER_STEP, WALK_US, replay_batch, replay_hole
 from raftkafka.storage.segment import LogSegment
 
@@ -43,6 +44,8 @@ class Replay:
         """The new entries of the transaction indexes, by the offset of their markers."""
         self._marker_offsets: dict[int, list[int]] = defaultdict(list)
         """The offsets of the intact markers, by producer id."""
+        self._commit_offsets: set[int] = set()
+        """The offsets of the intact commit markers."""
         self._proved_from_offset = 0
         """An open transaction that began before this offset may have ended in a hole."""
 
@@ -99,8 +102,9 @@ class Replay:
         marker_offsets = self._marker_offsets[entry.producer_id]
         earlier_count = bisect_left(marker_offsets, entry.last_offset)
         has_marker = entry.last_offset in marker_offsets[earlier_count : earlier_count + 1]
+        has_abort_marker = has_marker and entry.last_offset not in self._commit_offsets
         is_in_hole = any(hole.start_offset <= entry.last_offset < hole.end_offset for hole in holes)
-        if not (has_marker or is_in_hole or entry.last_offset >= self._log.log_end_offset):
+        if not (has_abort_marker or is_in_hole or entry.last_offset >= self._log.log_end_offset):
             return None
         return entry._replace(first_offset=max(entry.first_offset, marker_offsets[earlier_count - 1] + 1)) if earlier_count else entry
 
@@ -129,6 +133,9 @@ class Replay:
                 self._epochs.assign(header.partition_leader_epoch, header.base_offset)
             if header.is_control:
                 self._marker_offsets[header.producer_id].append(header.last_offset)
+                marker = read_end_transaction_marker(segment.read_batch(position, header))
+                if marker is not None and marker.control_type is ControlType.COMMIT:
+                    self._commit_offsets.add(header.last_offset)
             entry = replay_batch(self._producers, segment, position, header)
             if entry is not None:
                 self._aborts[entry.last_offset] = entry._replace(first_offset=max(entry.first_offset, self._proved_from_offset))

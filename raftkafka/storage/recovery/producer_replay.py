@@ -10,7 +10,7 @@ from collections.abc import Callable, Generator, Iterable, Iterator
 from itertools import chain
 
 from raftkafka.base.errors import CorruptRecord
-from raftkafka.storage.damage.holes import Hole, may_be_marker
+from raftkafka.storage.damage.holes import Hole, is_transactional_data, may_be_marker
 from raftkafka.storage.index import AbortedTransaction
 from raftkafka.storage.producers import KEPT_BATCHES, NO_OFFSET, ProducerStates
 from raftkafka.storage.record_batch import CONTROL_FLAG, BatchHeader, read_end_transaction_marker, validate
@@ -167,7 +167,7 @@ def replay_hole(producers: ProducerStates, hole: Hole, aborts: Iterable[AbortedT
     for offset, item in sorted(known.items()):
         if isinstance(item, AbortedTransaction):
             producers.end_transaction(item.producer_id, offset)
-        elif item.producer_id >= 0 and item.is_transactional and not may_be_marker(item):
+        elif is_transactional_data(item):
             producers.begin_transaction(item.producer_id, item.base_offset)
 
 

@@ -133,9 +133,9 @@ class PartitionLog:
         self.on_flushed: Callable[[PartitionLog], None] | None = None
         """Called when a flush completes. `recovery_point` may have advanced."""
         self.on_offset_lowered: Callable[[PartitionLog, bool], None] | None = None
-        """Called when a truncation lowers a checkpointed offset, so that the checkpoint is durable before new records reuse the offsets.
+        """Called when a truncation may lower a checkpointed offset, so that the checkpoint is durable before new records reuse the offsets.
 
-        The flag says whether the cleaner's offset or the log start offset is lower, and not only the recovery point.
+        The flag says whether the cleaner's offset or the log start offset is lower, and not only the recovery point or the log end offset.
         """
         self._retired: list[LogSegment] = []
         self.on_disk_failure: Callable[[PartitionLog], None] | None = None
@@ -597,6 +597,7 @@ class PartitionLog:
             producer_snapshots.delete_after(self._disk, self.directory, self.log_end_offset)
             if self.producers.last_change_offset >= self.log_end_offset:
                 self.reload_producers()
+        self._lower_checkpoints(False)
         self._update_holes()
         self._flush.truncated(self._segments.active.base_offset)
         if any(hole.end_offset == end_offset for hole in self._segments.active.holes):
@@ -630,8 +631,7 @@ class PartitionLog:
             self.producers.clear()
             producer_snapshots.delete_all(self._disk, self.directory)
             self._forget_compacted_keys()
-            if reuses_deleted_offsets and self.on_offset_lowered is not None:
-                self.on_offset_lowered(self, True)  # After a power failure, the former start offset would delete the new records.
+        self._lower_checkpoints(reuses_deleted_offsets)  # After a power failure, the former start offset would delete the new records.
         self._update_holes()
         self._flush.truncated(offset)
         self._want_flush()
@@ -724,9 +724,13 @@ class PartitionLog:
         self.clean_end_offset = min(self.clean_end_offset, offset)
         if self.recovery_point > offset or was_compacted:
             self._flush.truncated(offset)
-            if self.on_offset_lowered is not None:
-                with _OfflineOnFailure(self):
-                    self.on_offset_lowered(self, was_compacted)
+            self._lower_checkpoints(was_compacted)
+
+    def _lower_checkpoints(self, has_other_lower_offset: bool) -> None:
+        """Calls `on_offset_lowered`."""
+        if self.on_offset_lowered is not None:
+            with _OfflineOnFailure(self):
+                self.on_offset_lowered(self, has_other_lower_offset)
 
     def note_gaps(self) -> None:
         """Records that the log may have offset gaps, so that recovery does not treat a gap as corruption."""

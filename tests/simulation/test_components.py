@@ -267,3 +267,7 @@ def test_election_of_a_single_voter_counts_only_once_its_vote_is_durable(seed: i
 def test_moved_log_recognizes_the_retry_of_a_deleted_batch() -> None:
     """In this seed the log is restarted before the move, so only its deleted batches show the producer's earlier sequence numbers."""
     SEARCHES["log"].run(365870307, NO_RULES)
+
+
+def test_kill_after_a_truncation_does_not_bring_the_former_high_watermark_back() -> None:
+    SEARCHES["replication"].run(755374688, NO_RULES)

@@ -417,3 +417,20 @@ def test_recovery_writes_the_producer_snapshot_of_each_segment_again() -> None:
     world.reboot()
     snapshots = [name for name in world.disk.list_dir(world.log.directory) if name.endswith(".snapshot")]
     assert snapshots == [f"{offset:020d}.snapshot" for offset in (1, 2, 3)]
+
+
+@pytest.mark.parametrize("is_flushed", [False, True])
+@pytest.mark.parametrize("end_offset", [0, 2])
+def test_high_watermark_of_truncated_records_does_not_cover_their_replacements(end_offset: int, is_flushed: bool) -> None:
+    world = LogWorld()
+    for _ in range(5):
+        world.append(b"committed")
+    if is_flushed:
+        world.flush()
+    world.manager.checkpoint({KEY: 5})
+    world.process_pending()
+    world.log.truncate_to(end_offset, Reason.DIVERGENCE)
+    for _ in range(5):
+        world.append(b"uncommitted", epoch=1)
+    world.restart()
+    assert world.manager.checkpointed_high_watermark(KEY) == end_offset

@@ -154,8 +154,12 @@ class LogCheckpoints:
         With `has_other_lower_offset`, the cleaner's offset or the log start offset has moved back too.
         """
         directory = self._placement.of(log.key)
+        has_lower_high_watermark = log.log_end_offset < self.high_watermark(log.key)
+        if has_lower_high_watermark:  # After a kill, the former one would commit the records that reuse these offsets.
+            self._high_watermarks[log.key] = log.log_end_offset
         self.note(directory, log)
-        if has_other_lower_offset or directory.may_claim_more(TopicPartition(log.topic, log.partition), log.recovery_point):
+        has_lower_recovery_point = directory.may_claim_more(TopicPartition(log.topic, log.partition), log.recovery_point)
+        if has_other_lower_offset or has_lower_high_watermark or has_lower_recovery_point:
             self.replace_now(directory)
 
     def replace_now(self, directory: LogDirectory) -> None:

@@ -329,3 +329,7 @@ def test_follower_gets_past_a_batch_whose_length_has_grown_under_the_running_lea
 
 def test_live_backup_with_an_abort_after_its_end_does_not_delay_an_intact_replica() -> None:
     run_seed(636617126, frozenset())
+
+
+def test_consumer_waits_until_the_followers_have_copied_a_log_with_a_hole() -> None:
+    run_seed(755374363, frozenset())

@@ -117,11 +117,7 @@ class CaseRun:
             raise Violation(text, invariant=RECOVERY_WORKS)
         if topic == TOPIC and leader is not None:
             self._ledger.accept_loss(logs[leader], after_damage=after_damage[leader])
-            # A follower that waits for the consent is not in sync. The high watermark may then stay below acknowledged records.
-            is_below_min_isr = len(partitions_in(self.cluster.wire.metadata(leader))[topic].isr_nodes) < self._case.min_isr
-            check_served(
-                self.cluster, "before the consent", patience_ms=GLANCE_MS, may_end_early=leader_may_lack_records and is_below_min_isr
-            )
+            self._check_served_before_consent(leader, leader_may_lack_records=leader_may_lack_records)
         if topic == TRANSACTION_STATE and leader is not None and readable_ids(logs) - logs[leader].ids and not leader_may_lack_records:
             self._check_coordinator_waits()
         leader = self.cluster.operator.elect_unclean(topic)
@@ -132,6 +128,16 @@ class CaseRun:
             self._ledger.accept_loss(logs[leader], after_damage=after_damage[leader], end_offset=end_offset)
         else:
             self._ledger.forget_open_transactions()
+
+    def _check_served_before_consent(self, leader: int, *, leader_may_lack_records: bool) -> None:
+        def has_min_isr() -> bool:
+            return len(partitions_in(self.cluster.wire.metadata(leader))[TOPIC].isr_nodes) >= self._case.min_isr
+
+        # A follower that waits for the consent is not in sync. The high watermark may then stay below acknowledged records.
+        may_end_early = leader_may_lack_records and not has_min_isr()
+        if not may_end_early:
+            wait_until(self._runtime, has_min_isr)  # The followers may still be copying the leader's log.
+        check_served(self.cluster, "before the consent", patience_ms=GLANCE_MS, may_end_early=may_end_early)
 
     def _check_coordinator_waits(self) -> None:
         """Checks that the coordinator does not work without records that another replica has. It could not undo its markers."""

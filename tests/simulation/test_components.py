@@ -8,6 +8,7 @@ import pytest
 
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.group.classic_group import ClassicGroup
+from raftkafka.simulation.components.raft.short_run import ShortRun
 from raftkafka.simulation.search.searches import SEARCHES
 from raftkafka.simulation.world import Violation
 from raftkafka.storage.directories.log_directory import LogDirectory
@@ -271,3 +272,13 @@ def test_moved_log_recognizes_the_retry_of_a_deleted_batch() -> None:
 
 def test_kill_after_a_truncation_does_not_bring_the_former_high_watermark_back() -> None:
     SEARCHES["replication"].run(755374688, NO_RULES)
+
+
+def test_quorum_can_need_a_lost_voter_if_an_addition_was_interrupted() -> None:
+    """This seed shows a limit that docs/reference/configuration.md states. The search still reports such seeds."""
+    run = ShortRun(61604755)
+    with pytest.raises(Violation, match="has not recovered"):
+        run.run()
+    former_leader, added = run.nodes[3].state, run.nodes[4].state
+    assert run.nodes[1].lost_disks and list(former_leader.voters) == [1, 2, 3, 4]
+    assert added.log.last_epoch > former_leader.log.last_epoch and not added.may_campaign

@@ -119,10 +119,17 @@ class ResponseChecker:
                     if request.replica_id >= 0:
                         return
                     last_offset = self._check_records(memory, result.records)
-                    if request.isolation_level == READ_COMMITTED and (stable := self._producers.last_stable_offset(memory.key)) is not None:
+                    if request.isolation_level == READ_COMMITTED and (stable := self._last_stable_offset(memory)) is not None:
                         transactions.held_at_open_transactions(self._name(memory.key), last_offset, stable)
 
         return check
+
+    def _last_stable_offset(self, memory: PartitionMemory) -> int | None:
+        """Returns the last stable offset of the committed history, or None if this broker cannot know it."""
+        log = self._services.logs.get(memory.key)
+        if log is not None and log.producers.snapshot_end_offset > memory.true_high_watermark:
+            return None  # A producer snapshot does not show which of its transactions have ended above the high watermark.
+        return self._producers.last_stable_offset(memory.key)
 
     def _check_records(self, memory: PartitionMemory, buffers: Iterable[Buffer]) -> int:
         """Checks the batches that a consumer receives, and returns their last offset."""

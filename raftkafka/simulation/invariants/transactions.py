@@ -152,6 +152,9 @@ def reads_are_repeatable(where: str, offset: int, first: int, then: int | None) 
 def held_at_open_transactions(where: str, offset: int, stable_end_offset: int) -> Breach | None:
     """A `read_committed` consumer receives no records at or beyond the last stable offset.
 
+    After a restart or a truncation, a broker may load a producer snapshot from above the high watermark. It then passes the transactions
+    whose markers are not replicated yet. Their outcomes cannot change (T4, T6c).
+
     Hazard: a consumer acts on a record whose transaction is later aborted.
     Source: KIP-98 (the last stable offset).
     """

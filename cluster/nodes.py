@@ -17,6 +17,7 @@ import signal
 import threading
 import time
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
 import attrs
@@ -265,7 +266,8 @@ class Nodes:
         progress: list[bytes] = []
         while time.monotonic() < progressed + timeout_s and is_possible():
             # The attempts get longer, because a busy machine may need seconds for one round of responses.
-            is_ready = trio.run(lambda: wait_until_ready(nodes, timeout_s=min(0.5 + (time.monotonic() - began) / 8, 5.0)))
+            waited_s = time.monotonic() - began
+            is_ready = trio.run(partial(wait_until_ready, nodes, timeout_s=min(0.5 + waited_s / 8, 5.0), waited_s=waited_s))
             require_started(starting)
             if is_ready:
                 return True

@@ -44,6 +44,7 @@ from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRespon
 
 METADATA_TOPIC = "__cluster_metadata"
 _READY_POLL_S = 0.02
+_MAX_READY_POLL_S = 0.25
 _RESPONSE_TIMEOUT_S = 3.0
 
 _NOT_IN_JSON = {"json": False}
@@ -220,8 +221,12 @@ def best_view(views: Mapping[int, ClusterView | None]) -> ClusterView | None:
     return max(responding, key=lambda each: (each[1].quorum.leader_epoch, each[1].quorum.leader_id == each[0]))[1]
 
 
-async def wait_until_ready(nodes: Sequence[NodeLayout], *, timeout_s: float) -> bool:
-    """Waits until each of `nodes` sees all of them unfenced. Returns false on timeout."""
+async def wait_until_ready(nodes: Sequence[NodeLayout], *, timeout_s: float, waited_s: float = 0.0) -> bool:
+    """Waits until each of `nodes` sees all of them unfenced. Returns false on timeout.
+
+    The longer the caller has `waited_s` already, the less often this polls. On a busy machine, the requests would delay the nodes.
+    """
+    pause_s = min(_READY_POLL_S + waited_s / 10, _MAX_READY_POLL_S)
     wanted = [node.node_id for node in nodes]
 
     async def wait_for(node: NodeLayout) -> None:
@@ -231,7 +236,7 @@ async def wait_until_ready(nodes: Sequence[NodeLayout], *, timeout_s: float) -> 
                     fenced = await _fenced(connection)
                 if all(fenced.get(node_id) is False for node_id in wanted):
                     return
-            await trio.sleep(_READY_POLL_S)
+            await trio.sleep(pause_s)
 
     with trio.move_on_after(timeout_s) as scope:
         async with trio.open_nursery() as nursery:

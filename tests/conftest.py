@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import gc
 import os
 import shutil
@@ -16,10 +17,12 @@ from raftkafka.operating_system import is_linux, raise_open_file_limit
 from tests import balancing, workers
 from tests.chromium import CHROMIUM
 from tests.durations import Durations
+from tests.early_failures import EarlyFailures
 from tests.java import stored_output
 from tests.java.tool_server import end_open_clients
 from tests.open_clients import end_unused_clients, end_waiting_producers
 from tests.ports import unused_ports
+from tests.shared_fork_server import SharedForkServer
 from tests.watchdog import Watchdog
 
 # Tests talk only to servers on this machine, which a proxy cannot reach.
@@ -46,6 +49,7 @@ def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginMa
 def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(Watchdog(config))
     config.pluginmanager.register(Durations(config))
+    config.pluginmanager.register(EarlyFailures(config))
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -80,6 +84,13 @@ def _isolated_cluster_registry(tmp_path_factory: pytest.TempPathFactory) -> Iter
     """Keeps the tests from changing the user's cluster registry, which `raftkafka cluster list` reads."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("XDG_STATE_HOME", str(tmp_path_factory.mktemp("state")))
+        yield
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _shared_fork_server() -> Iterator[None]:
+    with contextlib.closing(SharedForkServer()) as server, pytest.MonkeyPatch.context() as patch:
+        patch.setattr("raftkafka.cluster.nodes.fastest_launch", server.fastest_launch)
         yield
 
 

@@ -1,7 +1,7 @@
 """A pytest plugin that saves the duration of every test in build/durations/NAME.csv, with the highest CPU time first.
 
 The times include the test's fixtures, so the first test that uses a shared cluster pays for its start. The CPU time includes that of a
-child process once it has exited, so the last test pays for the work of the cluster's brokers.
+child process once it has exited. Forked nodes are not children of the test's process, so their time is missing.
 """
 
 from __future__ import annotations

@@ -88,7 +88,7 @@ def _isolated_cluster_registry(tmp_path_factory: pytest.TempPathFactory) -> Iter
 
 
 @pytest.fixture(scope="session", autouse=True)
-def _shared_fork_server() -> Iterator[None]:
+def _shared_fork_server(_isolated_cluster_registry: None) -> Iterator[None]:
     with contextlib.closing(SharedForkServer()) as server, pytest.MonkeyPatch.context() as patch:
         patch.setattr("raftkafka.cluster.nodes.fastest_launch", server.fastest_launch)
         yield

@@ -24,6 +24,7 @@ from raftkafka.cluster.view import all_views, best_view
 from raftkafka.protocol.messages.describe_acls import DescribeAclsRequest
 from raftkafka.testing import topics
 from tests.cluster.local_folder import LocalFolder, local_folder
+from tests.sweeps import with_sweep
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 
@@ -59,7 +60,7 @@ CASES = {
 }
 
 
-@pytest.mark.parametrize("name", CASES)
+@pytest.mark.parametrize("name", with_sweep(CASES, sample=CASES.keys() - {"roll-three", "secure-only"}))
 def test_repeated_command_ends_like_an_undisturbed_one(name: str, tmp_path: Path) -> None:
     case = CASES[name]
     with local_folder(tmp_path / "home") as folder:

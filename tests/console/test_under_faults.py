@@ -171,7 +171,7 @@ def check_pages(cluster: Running, page: Any) -> None:
         page.goto("about:blank")
 
 
-@pytest.mark.parametrize("fault", with_sweep(FAULTS, sample=["isolate", "kill"]))
+@pytest.mark.parametrize("fault", with_sweep(FAULTS, sample=["isolate"]))
 def test_every_route_and_page_works_under_a_fault_of_one_node(cluster: Running, page: Any, fault: str) -> None:
     page.goto("about:blank")
     with injected(cluster, *FAULTS[fault]):

@@ -19,8 +19,10 @@ from jepsen_like.history import read_history
 from raftkafka.cluster.waiting import wait_until
 from tests.cluster.real_cluster import RealCluster
 from tests.cluster.workload import Load
-from tests.released.releases import checkout, running_from
+from tests.released.releases import RELEASES, checkout, running_from
+from tests.sweeps import with_sweep
 
+VERSION_2_RELEASES = [release for release in RELEASES if release != "0.1.0"]
 STEADY = WorkloadSettings(workers=2, steady_records_per_s=300)
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
@@ -71,9 +73,8 @@ def test_an_upgrade_from_version_1_under_a_producer_and_a_group_loses_nothing(tm
         cluster.close()
 
 
-@pytest.mark.parametrize(
-    "release", [*(pytest.param(each, marks=pytest.mark.long) for each in ("0.2.0", "0.3.0", "0.4.0", "0.5.0")), "0.6.0"]
-)
+@pytest.mark.long
+@pytest.mark.parametrize("release", with_sweep(VERSION_2_RELEASES, sample=[VERSION_2_RELEASES[0], VERSION_2_RELEASES[-1]]))
 def test_an_upgrade_from_version_2_under_transactions_and_all_kinds_of_group_loses_nothing(release: str, tmp_path: Path) -> None:
     """The transactional clients use librdkafka, and thus the original protocol, in which many transactions share a producer epoch."""
     cluster = RealCluster(tmp_path / "home")

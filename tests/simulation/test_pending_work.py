@@ -11,12 +11,13 @@ from raftkafka.broker.coordinators.share_groups import ShareGroups
 from raftkafka.broker.node import BrokerNode
 from raftkafka.simulation.profiles import load_profile
 from raftkafka.simulation.run import run_seed
+from tests.sweeps import with_sweep
 
 pytestmark = pytest.mark.slow
 
 
 @pytest.mark.parametrize("profile", ["transactions", "groups+mixed", "disks+mixed", "log-dirs+mixed", "swarm+mixed"])
-@pytest.mark.parametrize("seed", [8, 25])
+@pytest.mark.parametrize("seed", with_sweep([8, 25], sample=[8]))
 @pytest.mark.long
 def test_fast_paths_leave_no_pending_work(monkeypatch: pytest.MonkeyPatch, profile: str, seed: int) -> None:
     process_pending = BrokerNode.process_pending

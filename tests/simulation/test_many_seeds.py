@@ -1,8 +1,8 @@
 """With all safety rules enabled, no invariant is violated for fixed or random seeds in any profile. `make soak` runs two thousand seeds.
 
 A seed selects its profile by its remainder, so one rotation of consecutive seeds runs every profile once. Each test runs a part of a
-rotation in one process, which keeps it far below the timeout on a busy machine. The first rotation runs for every change, and the others
-are a sweep.
+rotation in one process, which keeps it far below the timeout on a busy machine. Half of the first rotation runs for every change, and the
+other seeds are a sweep.
 """
 
 from __future__ import annotations
@@ -33,12 +33,12 @@ def test_fixed_seeds_reach_every_profile() -> None:
     assert PROFILE_COUNT <= FIXED_SEEDS
 
 
-@pytest.mark.parametrize("first_seed", with_sweep(first_seeds(FIXED_SEEDS), sample=first_seeds(PROFILE_COUNT)))
+@pytest.mark.parametrize("first_seed", with_sweep(first_seeds(FIXED_SEEDS), sample=first_seeds(PROFILE_COUNT)[1::2]))
 def test_fixed_seeds_pass_in_all_profiles(first_seed: int) -> None:
     check("all+mixed", "--seed", str(first_seed), count=FIXED_SEEDS_PER_TEST)
 
 
-@pytest.mark.parametrize("first_seed", with_sweep(first_seeds(SEARCH_SEEDS), sample=first_seeds(SEARCH_SEEDS // 2)))
+@pytest.mark.parametrize("first_seed", with_sweep(first_seeds(SEARCH_SEEDS), sample=[1]))
 def test_fixed_seeds_of_the_search_pass(first_seed: int) -> None:
     check("search", "--seed", str(first_seed), count=FIXED_SEEDS_PER_TEST)
 

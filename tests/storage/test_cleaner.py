@@ -383,7 +383,9 @@ def test_cleaner_works_in_small_steps() -> None:
     assert ticks > 20
 
 
-@pytest.mark.parametrize(("first_seed", "step"), [(0, 9), *(pytest.param(seed, 1, marks=pytest.mark.slow) for seed in (0, 1000, 2000))])
+@pytest.mark.parametrize(
+    ("first_seed", "step"), [(0, 9), (0, 1), *(pytest.param(seed, 1, marks=pytest.mark.sweep) for seed in (1000, 2000))]
+)
 @pytest.mark.long
 def test_power_may_fail_at_any_operation(first_seed: int, step: int) -> None:
     expected = None

@@ -78,8 +78,7 @@ def test_lesson_matches_its_runs_and_executes_the_functions_that_it_links_to(les
     assert uncalled == set()
 
 
-@pytest.mark.slow
-@pytest.mark.long
+@pytest.mark.sweep
 def test_lessons_do_not_depend_on_their_seeds() -> None:
     for part in (part for lesson in LESSONS for part in lesson.parts):
         play(attrs.evolve(part, script=attrs.evolve(part.script, seed=106)))

@@ -617,7 +617,9 @@ def test_regression_with_fixed_plan(name: str) -> None:
         pytest.param("search", 312264979, id="a power failure of the last in-sync replica before any node has loaded the metadata"),
         pytest.param("search", 596773576, id="a voter that is removed just after it has joined"),
         pytest.param("search", 596773859, id="an ISR change that is committed together with the deletion of its topic"),
-        pytest.param("search", 626365597, id="a share group with the backlog of a graceful shutdown on a slow disk"),
+        pytest.param(
+            "search", 626365597, id="a share group with the backlog of a graceful shutdown on a slow disk", marks=pytest.mark.sweep
+        ),
         pytest.param("search", 719692921, id="a truncation to a producer snapshot that includes an unreplicated commit marker"),
         pytest.param("search", 719692715, id="the only ELR member has an incomplete log of another partition"),
     ],

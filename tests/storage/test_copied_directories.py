@@ -182,7 +182,7 @@ def test_copy_that_has_lost_data_stays_a_copy(node: Node) -> None:
     node.back_up()
     replace_directory(node)
     shutil.rmtree(node.data / "events-0")
-    assert node.start().verification.incomplete
+    assert node.start().lost
     assert node.start().is_copy
 
 

@@ -142,6 +142,27 @@ def test_broker_retracts_its_clean_shutdown_when_log_recovery_finds_a_loss() -> 
     assert isinstance(broker.sent[-1][1], BrokerHeartbeat)
 
 
+def test_shutdown_continues_after_a_retraction() -> None:
+    broker = LifecycleHarness(previous_broker_epoch=3, ready=False)
+    broker.lost = True
+    broker.lifecycle.begin_shutdown(100)
+    broker.lifecycle.tick(100)
+    broker.respond(RegisterBrokerReply(broker_epoch=5))
+    broker.lifecycle.tick(101)
+    assert broker.sent[-1][1].want_shutdown
+
+
+def test_retraction_may_follow_the_deadline_of_the_initial_registration() -> None:
+    """The recovery of large logs can take longer than that."""
+    broker = LifecycleHarness(previous_broker_epoch=3, ready=False)
+    broker.lost = True
+    now_ms = BrokerSettings().initial_broker_registration_timeout_ms + 1_000
+    broker.lifecycle.tick(now_ms)
+    broker.channel.tick(now_ms + 10)
+    broker.respond(RegisterBrokerReply(broker_epoch=5))
+    assert not broker.lifecycle.must_retract_clean_shutdown
+
+
 def test_session_survives_round_trips_longer_than_half_the_lease() -> None:
     """A lease lasts 2,400 ms from the heartbeat and a response takes 1,500 ms, so one heartbeat at a time would leave gaps."""
     broker = LifecycleHarness()

@@ -313,7 +313,9 @@ class BrokerLifecycle:
             self._on_outdated_files()
         self.broker_epoch = reply.broker_epoch
         self._claimed_clean_shutdown = nothing_lost
-        self.state = BrokerState.RECOVERY
+        self._registration_deadline_ms = NEVER_MS  # A retraction may come much later.
+        if self.state is BrokerState.STARTING:  # A retraction must not end a controlled shutdown.
+            self.state = BrokerState.RECOVERY
         self.session.registered(self._sent_ms, timeout_ms=reply.session_timeout_ms)
         self.outputs.append(observed("registered", broker_epoch=reply.broker_epoch))
         self._next_action_ms = self._now_ms

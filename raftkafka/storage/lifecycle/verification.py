@@ -315,8 +315,10 @@ class LogVerification:
                 return f"the log ends at offset {log.log_end_offset}, but a later one in {other.path} has ended at {end_offset}"
         if expected.knows_end or self.is_live_copy:
             return None
-        if self._current(directory) is not None:  # A process that is killed while it creates a log leaves it empty and without a row.
-            return f"{BOUNDS_FILE} does not list the log" if log.log_end_offset else None
+        if (previous := self._current(directory)) is not None:
+            # A kill during the creation of a log leaves it empty and without a row. If the file lacks rows, it may replace a lost log.
+            is_new = log.log_end_offset == 0 and previous.lists_all_logs
+            return None if is_new else f"{BOUNDS_FILE} does not list the log"
         if directory.clean and self.expects_files:  # The checkpoints end at the high watermark, which lags on a follower.
             return f"{BOUNDS_FILE} is missing or corrupt"
         if directory.clean:

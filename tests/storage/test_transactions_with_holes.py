@@ -18,6 +18,7 @@ from raftkafka.storage.record_batch import HEADER_SIZE, BatchHeader, ControlType
 from raftkafka.storage.removal import Reason
 from tests.storage.log_world import DIRECTORY, SMALL, LogWorld
 from tests.storage.test_holes import ONE_SEGMENT, STOPS, copy_hole, place_of, stop
+from tests.sweeps import with_sweep
 
 TRANSACTIONAL_IDS = (7, 8)
 IDEMPOTENT_ID = 9
@@ -363,7 +364,7 @@ def run_seed_with_followers(seed: int) -> None:
 @pytest.mark.parametrize(
     "run", [run_seed, run_seed_with_truncation, run_seed_with_returned_file, run_seed_with_restart, run_seed_with_followers]
 )
-@pytest.mark.parametrize("part", range(4))
+@pytest.mark.parametrize("part", with_sweep(range(4), sample=[0]))
 def test_corruption_changes_no_outcome(part: int, run: Callable[[int], None]) -> None:
     for seed in range(part * 500, part * 500 + 500):
         try:

@@ -1,4 +1,4 @@
-"""A pytest plugin that prints each failure when it happens. The usual report comes last, so a run that is cut off would name none."""
+"""A pytest plugin that prints each failure when it happens. The usual report comes last, so a run that times out would name none."""
 
 from __future__ import annotations
 

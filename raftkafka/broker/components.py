@@ -418,6 +418,7 @@ def _lifecycle(base: _Base, raft: RaftDriver, channel: ControllerChannel, sessio
         applied_offset=lambda: metadata.applied_offset,
         ready=lambda: metadata.has_assumed_roles,
         lost=lambda: logs.lost,
+        incomplete=lambda: logs.verification.incomplete,
         session=session,
         timeout=base.timeout,
         unreported_failures=failed_directories,

@@ -6,8 +6,9 @@ Invariants
 - A newly registered broker stays fenced until it has applied the metadata up to its own registration. Fencing and unfencing do not change
   the broker epoch.
 - A registration without the previous broker epoch is *unclean*: the broker may have lost records, so it leaves every ISR and ELR (KIP-966).
-  A broker sends its previous epoch after a graceful shutdown, or after a crash without a host reboot, if all its logs are complete.
-  A process that never learned its epoch passes on the one before.
+  A broker sends its previous epoch after a graceful shutdown, or after a crash without a host reboot. A process that never learned its
+  epoch passes on the one before.
+- A broker that finds incomplete logs registers again before it is unfenced, and leaves the ELRs of those partitions.
 - A copy of a broker's files that registers uncleanly is not elected as the last known leader. The controller compares the logs instead.
 - A broker that asks to be fenced keeps its leaderships until every broker that could take over has contacted this controller or is fenced.
 - A broker may finish its controlled shutdown only when it leads no partitions and all other live brokers have applied that change.
@@ -76,6 +77,8 @@ def decide_register(
         if old.fenced and request.previous_broker_epoch < 0 and not settings.unsafe_skips(Rule.EXCLUDE_UNCLEAN_FROM_ELR):
             # The broker has opened its logs since it first registered, and found that records are missing.
             changes = changes_without(image, settings, request.node_id, unclean=True)
+            if incomplete := set(request.incomplete_partitions):
+                changes = [change for change in changes if (change.topic_id, change.partition) in incomplete]
         return Decision(
             reply=RegisterBrokerReply(broker_epoch=old.broker_epoch, session_timeout_ms=settings.broker_session_timeout_ms),
             records=[*changes, record],

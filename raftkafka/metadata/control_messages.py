@@ -38,6 +38,11 @@ class RegisterBroker:
     """Whether the broker's files count as an outdated copy, unless `previous_broker_epoch` is the last epoch that the broker got."""
     earlier_incarnation_ids: tuple[bytes, ...] | None = None
     """The processes that may have registered last with the broker's files. A broker of an older release omits them."""
+    incomplete_partitions: tuple[tuple[TopicId, int], ...] = ()
+    """If the process retracts a clean shutdown, the only partitions that may lack records. If there are none, all of them may.
+
+    A controller of an older release ignores this field, so it removes the broker from every ELR.
+    """
 
 
 @attrs.frozen(kw_only=True)

@@ -90,12 +90,12 @@ class LogManager:
         self.previous_broker_epoch = CLEAN_EPOCH_UNKNOWN
         """The broker epoch of the previous process, if it lost no data: it shut down cleanly, or was killed without a reboot of the host.
 
-        Otherwise -1. It also becomes -1 if loading finds that data is missing (see `lost`).
+        Otherwise -1. It also becomes -1 if loading sets `lost`.
         """
         self.is_copy = False
         """Whether the files are a copy, such as a restored backup (`recovery/running_marker.py`). `identify` sets it."""
         self.lost = False
-        """Whether this process knows that written data may have been lost."""
+        """Whether any log may have lost written data unnoticed. `verification.incomplete` lists the logs whose loss is known."""
         self.failure: str | None = None
         """The reason why the process must exit, such as the failure of the last log directory.
 
@@ -246,12 +246,14 @@ class LogManager:
                 yield from self.moves.restarting_moves(found[directory.path].copies)
         self.verification.find_missing()
         if self.verification.incomplete:  # A kill before `renew_stamps` would make the files a copy, whose recorded ends do not count.
-            self._note_data_loss()
+            self._running.withdraw(has_recovered=False)
         self.verification.begin_recording()
         self._running.renew_stamps()
         self._loading = False
-        if self.verification.incomplete or any(log.offline_reason is not None for log in self._logs.values()):
+        if any(log.offline_reason is not None for log in self._logs.values()):
             self._note_data_loss()
+        elif self.verification.incomplete:
+            self._running.withdraw(has_recovered=True)
         self._loaded = True
         progress.ended()
         unsafe_keep_markers = Rule.CLEAR_SHUTDOWN_MARKER in self._settings.disabled_rules
@@ -306,7 +308,6 @@ class LogManager:
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, STOPPING)
         if not is_new and self.verification.may_have_had(key, directory_id):
             self.verification.mark_incomplete(key, topic, reason="the log is missing, and starts empty")
-            self.lost = True
         try:
             return self._create_anywhere(key, topic, config, now_ms, directory_id=directory_id, is_new=is_new, is_added=is_added)
         except (ApiError, DiskError):
@@ -350,7 +351,6 @@ class LogManager:
             return
         if self.placement.offline_count() == 0:
             self.verification.mark_incomplete(key, log.topic, reason="the partition was assigned to a log directory that is gone")
-            self.lost = True
         else:
             log.offline_reason = "the partition is assigned to a log directory that has failed, so this log may be outdated"
             self._emit(_offline_event(log, log.offline_reason))
@@ -372,7 +372,6 @@ class LogManager:
             yield from self._open_logs(directory, [found], LoadingProgress(self._emit))
         except DiskError as error:
             self._emit(observed("log-ignored", directory=found.path, reason=str(error)))
-        self.lost = self.lost or key in self.verification.incomplete
 
     def examining(self, log: PartitionLog) -> Generator[int, None, None]:
         """Examines a log in steps (`damage/examination.py`)."""
@@ -557,7 +556,8 @@ class LogManager:
             self._checkpoints.note(directory, log)
         bounds = self.verification.final_write(directory)
         writes = [*directory.changed_checkpoints(), *self.incarnations.missing_writes(directory), bounds, _marker(directory, broker_epoch)]
-        self._flushes.begin(Flush(directory=directory), writes=writes, syncs=[self._running.mark_stopped(directory, bounds.data)])
+        running_marker = self._running.mark_stopped(directory, broker_epoch, bounds.data)
+        self._flushes.begin(Flush(directory=directory), writes=writes, syncs=[running_marker])
 
     # Loading.
 

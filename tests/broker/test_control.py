@@ -25,6 +25,7 @@ EXAMPLES: tuple[ControlMessage, ...] = (
         rack="a",
         directories=(DirectoryId(b"d" * 16),),
         previous_broker_epoch=4,
+        incomplete_partitions=((b"t" * 16, 2),),
     ),
     values.RegisterBrokerReply(error=ErrorCode.DUPLICATE_BROKER_REGISTRATION, message="it is still alive"),
     values.BrokerHeartbeat(node_id=NodeId(1), broker_epoch=3, applied_offset=17, want_shutdown=True),

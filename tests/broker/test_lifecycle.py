@@ -6,7 +6,7 @@ import attrs
 import pytest
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.base.ids import DirectoryId, NodeId
+from raftkafka.base.ids import DirectoryId, NodeId, PartitionKey, TopicId
 from raftkafka.broker.membership.adaptive_timeout import AdaptiveTimeout
 from raftkafka.broker.membership.lifecycle import BrokerLifecycle, BrokerState, LifecycleSettings
 from raftkafka.broker.quorum.control_frames import ControlRequest
@@ -27,6 +27,7 @@ class LifecycleHarness:
     is_copy: bool = False
     ready: bool = True
     lost: bool = False
+    incomplete: list[PartitionKey] = attrs.field(factory=list)
     controller_timeout_ms: int = 0
 
     def __attrs_post_init__(self) -> None:
@@ -50,6 +51,7 @@ class LifecycleHarness:
             applied_offset=lambda: 9,
             ready=lambda: self.ready,
             lost=lambda: self.lost,
+            incomplete=lambda: self.incomplete,
             session=three_node_session(),
             timeout=AdaptiveTimeout(3_000),
         )
@@ -139,6 +141,24 @@ def test_broker_retracts_its_clean_shutdown_when_log_recovery_finds_a_loss() -> 
     assert (again.previous_broker_epoch, again.incarnation_id) == (-1, first.incarnation_id)
     broker.respond(RegisterBrokerReply(broker_epoch=5))
     broker.lifecycle.tick(1_001)
+    assert isinstance(broker.sent[-1][1], BrokerHeartbeat)
+
+
+def test_broker_retracts_its_clean_shutdown_for_each_incomplete_log_before_its_next_heartbeat() -> None:
+    first, second = (PartitionKey(TopicId(b"t" * 16), index) for index in range(2))
+    broker = LifecycleHarness(previous_broker_epoch=3, ready=False)
+    broker.incomplete.append(first)
+    broker.lifecycle.tick(1_000)
+    broker.incomplete.append(second)  # The broker finds this log while the request is in flight.
+    broker.respond(RegisterBrokerReply(broker_epoch=5))
+    broker.lifecycle.tick(1_001)
+    broker.respond(RegisterBrokerReply(broker_epoch=5))
+    broker.lost = True
+    broker.lifecycle.tick(1_002)
+    broker.respond(RegisterBrokerReply(broker_epoch=5))
+    claims = [(request.previous_broker_epoch, request.incomplete_partitions) for _, request in broker.sent[-3:]]
+    assert claims == [(-1, (first,)), (-1, (first, second)), (-1, ())]
+    broker.lifecycle.tick(1_003)
     assert isinstance(broker.sent[-1][1], BrokerHeartbeat)
 
 

@@ -50,8 +50,8 @@ class DamagedCluster:
         self.world.start()
         self.wait(lambda: all_brokers_are_unfenced(self.world))
         for number in range(older_topics):
-            self._create_topic(f"older{number}", replicas, min_isr)
-        self.key = self._create_topic("t", replicas, min_isr)
+            self.create_topic(f"older{number}", replicas, min_isr)
+        self.key = self.create_topic("t", replicas, min_isr)
         self.wait(lambda: all(self.components(node_id).logs.get(self.key) is not None for node_id in replicas))
         self.wait_until_healthy()
         for number, value in enumerate(VALUES):
@@ -73,9 +73,12 @@ class DamagedCluster:
 
     @property
     def partition(self) -> PartitionRegistration:
+        return self.registration(self.key)
+
+    def registration(self, key: PartitionKey) -> PartitionRegistration:
         image = newest_image(self.world)
         assert image is not None
-        partition = image.partition(self.key)
+        partition = image.partition(key)
         assert partition is not None
         return partition
 
@@ -208,7 +211,7 @@ class DamagedCluster:
         assert process is not None
         process.deliver(event)  # type: ignore[arg-type]
 
-    def _create_topic(self, topic_name: str, replicas: tuple[int, ...], min_isr: int) -> PartitionKey:
+    def create_topic(self, topic_name: str, replicas: tuple[int, ...], min_isr: int) -> PartitionKey:
         configs = {"min.insync.replicas": str(min_isr), "retention.ms": "-1"}
         topic = CreatableTopic(
             name=topic_name,

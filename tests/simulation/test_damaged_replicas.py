@@ -125,6 +125,22 @@ def test_node_is_killed_while_it_creates_a_log_that_it_has_lost_together_with_lo
     assert_recovers(cluster)
 
 
+@pytest.mark.parametrize("is_graceful", [False, True], ids=["killed", "stopped"])
+@pytest.mark.parametrize("damage", SHORT_LOGS)
+def test_incomplete_log_costs_a_broker_only_the_eligibility_for_that_partition(damage: str, is_graceful: bool) -> None:
+    """Node 2 stays down, so node 1 can lead a partition again only as a member of its ELR."""
+    cluster = DamagedCluster((1, 2))
+    intact_key = cluster.create_topic("intact", (2, 1), min_isr=2)
+    cluster.wait(lambda: cluster.components(1).logs.get(intact_key) is not None)
+    (cluster.stop if is_graceful else cluster.kill)([1])
+    cluster.wait(lambda: cluster.registration(intact_key).elr == (1,))
+    cluster.kill([2])
+    DAMAGES[damage](cluster.machine(1).disk)
+    cluster.start(1)
+    cluster.wait(lambda: cluster.registration(intact_key).leader == 1)
+    assert (cluster.partition.leader, cluster.partition.elr) == (NO_NODE, (2,))
+
+
 @pytest.mark.parametrize("damage", [None, *SHORT_LOGS])
 @pytest.mark.parametrize("first", [1, 2])
 def test_two_of_three_nodes_recover_after_all_were_killed(damage: str | None, first: int) -> None:

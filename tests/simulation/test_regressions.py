@@ -621,15 +621,9 @@ def test_regression_with_fixed_plan(name: str) -> None:
             "search", 626365597, id="a share group with the backlog of a graceful shutdown on a slow disk", marks=pytest.mark.sweep
         ),
         pytest.param("search", 719692921, id="a truncation to a producer snapshot that includes an unreplicated commit marker"),
+        pytest.param("search", 719692715, id="the only ELR member has an incomplete log of another partition"),
     ],
 )
 @pytest.mark.long
 def test_regression_with_generated_plan(profile: str, seed: int) -> None:
     assert run_seed(seed, profile=load_profile(profile)).violations == ()
-
-
-@pytest.mark.long
-def test_incomplete_log_and_a_power_failure_of_another_node_can_lose_a_marker() -> None:
-    """This seed shows a limit that docs/internals/storage.md states. The search still reports such seeds."""
-    (violation,) = run_seed(719692715, profile=load_profile("search")).violations
-    assert "the transactional output could not be read to its end" in str(violation)

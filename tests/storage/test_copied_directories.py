@@ -59,7 +59,8 @@ class Node:
         self.manager.create(KEY, "events", SMALL, 0).append_as_leader(batch, leader_epoch=0, wall_ms=0, origin=AppendOrigin.CLIENT)
 
     def stop(self) -> None:
-        run_to_completion(self.manager.closing(self.manager.broker_epoch))
+        is_registered = self.manager.broker_epoch >= 0
+        run_to_completion(self.manager.closing(self.manager.broker_epoch if is_registered else self.manager.previous_broker_epoch))
         execute_effects(self.manager, self.disk, [])
 
     def back_up(self) -> None:
@@ -152,6 +153,38 @@ def test_older_log_bounds_do_not_vouch_for_an_older_log(
         assert (manager.is_copy, manager.previous_broker_epoch) == (True, -1)
 
 
+def stop_with_a_missing_log(node: Node, *, response_epoch: int | None) -> None:
+    """Loses the log, and stops the next process before it has applied its registration."""
+    node.stop()
+    shutil.rmtree(node.data / "events-0")
+    node.start()
+    if response_epoch is not None:
+        node.manager.broker_epoch = response_epoch
+    node.stop()
+
+
+each_early_stop = pytest.mark.parametrize("response_epoch", [None, 23], ids=["without a controller", "after the response"])
+
+
+@each_early_stop
+def test_copy_of_a_node_that_stopped_during_its_start_knows_where_its_log_had_ended(node: Node, response_epoch: int | None) -> None:
+    stop_with_a_missing_log(node, response_epoch=response_epoch)
+    node.back_up()
+    replace_directory(node)
+    assert node.start().create(KEY, "events", SMALL, 0, is_new=False).damage.expected_end_offset == 1
+
+
+@each_early_stop
+def test_older_log_bounds_are_noticed_after_a_node_stopped_during_its_start(node: Node, response_epoch: int | None) -> None:
+    node.back_up()
+    node.append()
+    stop_with_a_missing_log(node, response_epoch=response_epoch)
+    shutil.copytree(node.backup / "events-0", node.data / "events-0")
+    shutil.copy(node.backup / "log-bounds", node.data)
+    manager = node.start()
+    assert (manager.is_copy, manager.previous_broker_epoch) == (True, -1)
+
+
 @pytest.mark.parametrize("content", [b"", bytes(200)], ids=["empty", "zeroed"])
 def test_corrupt_log_bounds_do_not_make_the_files_a_copy(node: Node, content: bytes) -> None:
     node.stop()
@@ -182,7 +215,7 @@ def test_copy_that_has_lost_data_stays_a_copy(node: Node) -> None:
     node.back_up()
     replace_directory(node)
     shutil.rmtree(node.data / "events-0")
-    assert node.start().lost
+    assert node.start().verification.incomplete
     assert node.start().is_copy
 
 

@@ -168,7 +168,8 @@ def test_hole_costs_the_replica_its_eligibility_only_if_it_may_be_uncommitted(is
     stop(world, "killed")
     world.disk.flip_bit(path, position + HEADER_SIZE)
     world.restart()
-    assert world.manager.lost == (not is_committed)
+    assert list(world.manager.verification.incomplete) == ([] if is_committed else [KEY])
+    assert not world.manager.lost
 
 
 def test_log_that_ends_later_than_recorded_is_served() -> None:
@@ -189,7 +190,7 @@ def test_log_without_its_oldest_segment_starts_later_but_has_deleted_nothing(how
     for _ in range(2):
         world.restart()
         assert (world.log.log_start_offset, world.log.deleted_end_offset) == (first.next_offset, 0)
-        assert not world.log.damage.holes and not world.manager.lost
+        assert not world.log.damage.holes and not world.manager.lost and not world.manager.verification.incomplete
         stop(world, how)
 
 

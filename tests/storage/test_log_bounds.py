@@ -60,12 +60,12 @@ def test_records_that_the_broker_removes_itself_are_not_missed(change: str) -> N
     world.disk.kill()
     manager = LogManager(disk=world.disk, log_dirs=["data"])
     manager.load(0)
-    assert not manager.lost
+    assert not manager.lost and not manager.verification.incomplete
 
 
 @pytest.mark.parametrize(("is_empty", "has_rebooted"), [(True, True), (True, False), (False, True)])
 def test_only_an_empty_log_may_vanish_in_a_power_failure_after_a_clean_shutdown(is_empty: bool, has_rebooted: bool) -> None:
-    """A clean shutdown does not fsync an empty log. Reporting its loss would remove the broker from the ELR of every partition."""
+    """A clean shutdown does not fsync an empty log. Reporting its loss would remove the broker from the ELR of that partition."""
     world = LogWorld() if is_empty else filled()
     world.manager.verification.reported()
     world.shut_down_cleanly()
@@ -76,7 +76,7 @@ def test_only_an_empty_log_may_vanish_in_a_power_failure_after_a_clean_shutdown(
     manager = LogManager(disk=world.disk, log_dirs=["data"])
     manager.load(0)
     manager.create(KEY, "events", world.config, 0, is_new=False)
-    assert manager.lost == (not (is_empty and has_rebooted))
+    assert (KEY in manager.verification.incomplete) == (not (is_empty and has_rebooted))
 
 
 @pytest.mark.parametrize("was_restarted", [True, False])

@@ -64,7 +64,7 @@ def test_log_that_is_removed_at_the_end_of_a_shutdown_is_not_missed_at_the_next_
     world.shut_down_cleanly()
     world.manager.delete(KEY, now_ms=0, reason=Reason.REASSIGNMENT)
     world.restart()
-    assert not world.manager.lost
+    assert not world.manager.lost and not world.manager.verification.incomplete
 
 
 def test_many_deleted_logs_are_removed_a_few_at_a_time() -> None:

@@ -7,7 +7,7 @@ Invariants
 - In a graceful shutdown, the broker requests a controlled shutdown. It stops when the controller confirms that it leads no partition,
   or after a deadline.
 - The broker registers before its logs are open, and may claim a clean shutdown then. If recovery finds that data was lost, the broker
-  retracts that claim before it is unfenced.
+  retracts that claim before it is unfenced. If it has proved its other logs complete, it retracts the claim only for the incomplete ones.
 - A process that is not registered within `initial.broker.registration.timeout.ms` exits, so that the operator notices.
 - `session` tells whether a controller may have moved this broker's leaderships. The node is woken whenever the session state changes.
 - Each heartbeat requests a session timeout that allows for recent delays (`broker.membership.adaptive_timeout`).
@@ -19,13 +19,13 @@ Sources: KIP-631 (registration, heartbeats), KIP-966 (previous broker epoch), KI
 from __future__ import annotations
 
 import enum
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Protocol
 
 import attrs
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.base.ids import DirectoryId, NodeId
+from raftkafka.base.ids import DirectoryId, NodeId, PartitionKey, TopicId
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.broker.membership.adaptive_timeout import AdaptiveTimeout
@@ -107,6 +107,7 @@ class BrokerLifecycle:
     _ready: Callable[[], bool]
     _timeout: AdaptiveTimeout
     _lost: Callable[[], bool] = lambda: False
+    _incomplete: Callable[[], Collection[PartitionKey]] = tuple
     _unreported_failures: Callable[[int], tuple[DirectoryId, ...]] = lambda broker_epoch: ()
     _log_reports: Callable[[], tuple[LogReport, ...]] = tuple
     _followed_epoch: Callable[[], int] = lambda: -1
@@ -129,6 +130,8 @@ class BrokerLifecycle:
     _registration_deadline_ms: int = NEVER_MS
     _claimed_clean_shutdown: bool = False
     """Whether the controller may believe that this broker still has all the data of its previous incarnation."""
+    _retracted: frozenset[tuple[TopicId, int]] = frozenset()
+    """The partitions for which the controller knows that this claim is false."""
     _registering: bool = False
     _heartbeat_in_flight: bool = False
     _renewals_in_flight: int = 0
@@ -155,7 +158,7 @@ class BrokerLifecycle:
     @property
     def must_retract_clean_shutdown(self) -> bool:
         """Whether the broker has claimed a clean shutdown although its logs lost data. It then registers again to correct the claim."""
-        return self._claimed_clean_shutdown and self._lost()
+        return self._claimed_clean_shutdown and (self._lost() or not self._retracted.issuperset(self._incomplete()))
 
     @property
     def _interval_ms(self) -> int:
@@ -284,8 +287,10 @@ class BrokerLifecycle:
         self._before_registration()
         self._sent_ms = now_ms
         settings = self._settings
-        nothing_lost = settings.previous_broker_epoch >= 0 and not self._lost()
-        self._claimed_clean_shutdown = self._claimed_clean_shutdown or nothing_lost
+        is_clean = settings.previous_broker_epoch >= 0 and not self._lost()
+        self._claimed_clean_shutdown = self._claimed_clean_shutdown or is_clean
+        # The first request must prove the clean shutdown with the previous epoch, so only a later one can name the exceptions.
+        incomplete = tuple(self._incomplete()) if is_clean and self.broker_epoch >= 0 else ()
         request = RegisterBroker(
             node_id=settings.node_id,
             cluster_id=settings.cluster_id,
@@ -293,14 +298,15 @@ class BrokerLifecycle:
             listeners=settings.listeners,
             rack=settings.rack,
             directories=settings.directories,
-            previous_broker_epoch=settings.previous_broker_epoch if nothing_lost else -1,
+            previous_broker_epoch=settings.previous_broker_epoch if is_clean and not incomplete else -1,
             may_be_copy=settings.is_copy,
             earlier_incarnation_ids=settings.earlier_incarnation_ids,
+            incomplete_partitions=incomplete,
         )
         deadline_ms = min(now_ms + self._timeout.timeout_ms(now_ms), self._registration_deadline_ms)
-        self._channel.request(request, lambda reply: self._registered(reply, nothing_lost), deadline_ms=deadline_ms, is_timed=True)
+        self._channel.request(request, lambda reply: self._registered(request, reply), deadline_ms=deadline_ms, is_timed=True)
 
-    def _registered(self, reply: ControlReply | None, nothing_lost: bool) -> None:
+    def _registered(self, request: RegisterBroker, reply: ControlReply | None) -> None:
         self._registering = False
         if self.state is BrokerState.STOPPED:
             return
@@ -312,7 +318,8 @@ class BrokerLifecycle:
         if reply.has_outdated_files:
             self._on_outdated_files()
         self.broker_epoch = reply.broker_epoch
-        self._claimed_clean_shutdown = nothing_lost
+        self._retracted = frozenset(request.incomplete_partitions)
+        self._claimed_clean_shutdown = request.previous_broker_epoch >= 0 or bool(self._retracted)
         self._registration_deadline_ms = NEVER_MS  # A retraction may come much later.
         if self.state is BrokerState.STARTING:  # A retraction must not end a controlled shutdown.
             self.state = BrokerState.RECOVERY

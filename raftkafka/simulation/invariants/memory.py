@@ -215,8 +215,8 @@ class ProcessMemory:
     started_cleanly: bool = False
     """Whether no process has had its logs ready between the last graceful shutdown and the start of this one."""
     has_ready_logs: Callable[[], bool] = lambda: True
-    has_damage: bool = False
-    """Whether a fault has damaged a file that this process uses."""
+    damaged_partitions: set[PartitionKey] = attrs.field(factory=set)
+    """The partitions of which a fault has damaged a file that this process uses."""
     must_retract_clean_shutdown: Callable[[], bool] = lambda: False
     """Returns whether the process has detected data loss that it has yet to report to the controller."""
     is_scanning_logs_after_kill: Callable[[], bool] = lambda: False

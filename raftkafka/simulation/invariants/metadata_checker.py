@@ -83,7 +83,7 @@ class MetadataChecker:
             balance.live_leader_is_replaced(name, before, after, self._memory.image.brokers)
             # A follower that has copied a hole from its leader is damaged too, although no fault has touched its files.
             with_holes = {node_id: True for node_id, mirror in partition.mirrors.items() if mirror.has_holes}
-            untrusted = restarted | self._recreated_replicas(before, after) | self._damaged() | with_holes
+            untrusted = restarted | self._recreated_replicas(before, after) | self._damaged(key) | with_holes
             metadata.elr_keeps_min_isr(name, before, after, min(min_isrs), untrusted)
             metadata.removal_keeps_min_isr(name, before, after, min(min_isrs))
         if is_unclean(after) and (before is None or after.leader_epoch > before.leader_epoch):
@@ -106,9 +106,10 @@ class MetadataChecker:
                 found[node_id] = True
         return found
 
-    def _damaged(self) -> dict[NodeId, bool]:
-        """Returns the nodes with lost or damaged data. They may report it after registering, and then lose all eligibility."""
-        return {node_id: True for node_id, process in self._memory.processes.items() if process.started_with_loss or process.has_damage}
+    def _damaged(self, key: PartitionKey) -> dict[NodeId, bool]:
+        """Returns the nodes that may lack records of a partition. They may report that after registering, and then leave its ELR."""
+        processes = self._memory.processes.items()
+        return {node_id: True for node_id, process in processes if process.started_with_loss or key in process.damaged_partitions}
 
     def _check_restarts(self, key: PartitionKey, name: str, registration: PartitionRegistration) -> None:
         for node_id, process in self._memory.processes.items():

@@ -142,9 +142,9 @@ class Invariants:
                 partition.losses += 1
             partition.damaged_node = damaged.get(key)
         self.memory.raft.damaged = dict.fromkeys(self._world.damage.damaged_voters())
-        for node_id in damaged.values():
+        for key, node_id in damaged.items():
             self.memory.ever_damaged[node_id] = None
-            self.memory.processes[node_id].has_damage = True
+            self.memory.processes[node_id].damaged_partitions.add(key)
 
     def _has_intact_peer(self, key: PartitionKey, node_id: NodeId) -> bool:
         """Returns whether a partition survives the loss of one replica, now and for all records that it commits until the repair."""
@@ -189,7 +189,7 @@ class Invariants:
             incomplete_partitions={} if started_cleanly else self._incomplete_partitions(node_id, has_lost_power=has_lost_power),
             started_cleanly=started_cleanly,
             has_ready_logs=lambda: components.logs.ready,
-            has_damage=node_id in self._world.damage.damaged_replicas().values(),
+            damaged_partitions={key for key, damaged_node in self._world.damage.damaged_replicas().items() if damaged_node == node_id},
             must_retract_clean_shutdown=lambda: components.lifecycle is not None and components.lifecycle.must_retract_clean_shutdown,
             is_scanning_logs_after_kill=lambda: components.logs.verification.was_killed and not components.logs.ready,
         )

@@ -143,12 +143,13 @@ class RunningMarker:
             is_copy = self._markers.get(directory, _Marker()).is_copy
             self._write_or_delete(directory, _Marker(is_from_this_boot=has_recovered, is_copy=is_copy))
 
-    def mark_stopped(self, directory: LogDirectory, final_bounds: bytes) -> str:
+    def mark_stopped(self, directory: LogDirectory, broker_epoch: int, final_bounds: bytes) -> str:
         """Records that a graceful shutdown has made the logs of a directory durable. Returns the path that the caller must fsync.
 
-        The caller must write `final_bounds` to `log-bounds` before it writes the clean shutdown marker.
+        The caller must write `final_bounds` to `log-bounds` before it writes the clean shutdown marker. That marker must have
+        `broker_epoch` too, which is how the next process knows that both are from the same shutdown.
         """
-        marker = attrs.evolve(self._markers.get(directory, _Marker()), is_stopped=True)
+        marker = attrs.evolve(self._markers.get(directory, _Marker()), broker_epoch=broker_epoch, is_stopped=True)
         self._write(directory, marker, bounds_checksum=stored_checksum(final_bounds))
         return directory.file(RUNNING_FILE)
 

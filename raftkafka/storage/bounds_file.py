@@ -9,9 +9,10 @@ Invariants
 - The bounds are current only during the boot and the mount that the file names, or together with a clean shutdown marker.
 
 Format: rows of twelve 64-bit words in the host's byte order. The first row holds `FORMAT`, a hash of the `page_cache_id`, whether the file
-lists all logs, and a checksum of the other rows. Each of those holds a topic id (two words), a partition, a `LogState`, the `LogBounds`
-and the complement of `min_start_offset`. The rows of format 4 lack that complement, and those of releases 0.5.0 and 0.6.0 have only the
-first four and five of the bounds. A file in another format, or with a wrong checksum, counts as missing.
+lists all logs, a checksum of the other rows, and the number of the node's log directories. Each other row holds a topic id (two words), a
+partition, a `LogState`, the `LogBounds` and the complement of `min_start_offset`. The rows of format 4 lack that complement, and those of
+releases 0.5.0 and 0.6.0 have only the first four and five of the bounds. A file in another format, or with a wrong checksum, counts as
+missing.
 
 Only a graceful shutdown writes the checksum, because each append would have to update it. Otherwise it is 0, and damage to the file can
 make an intact log look incomplete.
@@ -45,6 +46,7 @@ CHECKSUM_START, CHECKSUM_END = 24, 32
 """The byte range of the checksum in the file."""
 
 _ROW = struct.Struct("=12Q")
+_HEADER = struct.Struct("=5Q56x")
 _ROW_OF_FORMAT = {
     FORMAT: _ROW,
     int.from_bytes(b"bounds\x00\x04"): struct.Struct("=11Q"),
@@ -121,7 +123,9 @@ class RecordedLogs:
     is_final: bool
     """Whether a graceful shutdown wrote the file, after it had made the logs durable."""
     lists_all_logs: bool
-    """Whether a partition without a row has never had a log on this broker."""
+    """Whether a partition without a row has never had a log in this directory."""
+    directory_count: int
+    """The number of log directories that the node had, or 0 if an earlier release wrote the file."""
 
 
 class BoundsRow:
@@ -157,12 +161,14 @@ class BoundsRow:
 class BoundsFile:
     """The mapped file of one log directory."""
 
-    def __init__(self, disk: Disk, path: str, logs: Mapping[PartitionKey, RecordedLog], *, lists_all_logs: bool) -> None:
+    def __init__(
+        self, disk: Disk, path: str, logs: Mapping[PartitionKey, RecordedLog], *, lists_all_logs: bool, directory_count: int
+    ) -> None:
         """Replaces the file with one that holds `logs`, and maps it. Raises `DiskError`."""
         self._disk = disk
         self._path = path
         self._row_count = max(MIN_ROWS, 2 * len(logs))
-        data = encode_bounds(disk, path, logs, lists_all_logs=lists_all_logs, is_final=False)
+        data = encode_bounds(disk, path, logs, lists_all_logs=lists_all_logs, directory_count=directory_count, is_final=False)
         write_new_file(disk, path + _UNFINISHED_SUFFIX, data.ljust(self._row_count * _ROW.size, b"\0"))
         disk.rename(path + _UNFINISHED_SUFFIX, path)
         self._words = disk.map_words(path)
@@ -202,14 +208,16 @@ class BoundsFile:
         self._row_count *= 2
 
 
-def encode_bounds(disk: Disk, path: str, logs: Mapping[PartitionKey, RecordedLog], *, lists_all_logs: bool, is_final: bool) -> bytes:
+def encode_bounds(
+    disk: Disk, path: str, logs: Mapping[PartitionKey, RecordedLog], *, lists_all_logs: bool, directory_count: int, is_final: bool
+) -> bytes:
     """Returns the content of a file for the current boot. A final file has a checksum, so its rows must not change."""
     rows = b"".join(
         _ROW.pack(*_key_words(key), state, *bounds, _complement(bounds.min_start_offset)) for key, (state, bounds, _) in logs.items()
     )
     checksum = xxhash.xxh3_64_intdigest(rows) if is_final else 0
     directory = path.rpartition("/")[0]  # The file may not exist yet.
-    return _ROW.pack(FORMAT, _hash(page_cache_id(disk, directory)), lists_all_logs, checksum, *LogBounds(), 0) + rows
+    return _HEADER.pack(FORMAT, _hash(page_cache_id(disk, directory)), lists_all_logs, checksum, directory_count) + rows
 
 
 def read_bounds(disk: Disk, path: str) -> RecordedLogs | None:
@@ -219,7 +227,7 @@ def read_bounds(disk: Disk, path: str) -> RecordedLogs | None:
     if row is None or len(data) < row.size:
         return None
     rows = list(row.iter_unpack(data[: len(data) - len(data) % row.size]))
-    _, cache_hash, lists_all_logs, checksum, *_ = rows[0]
+    _, cache_hash, lists_all_logs, checksum, directory_count, *_ = rows[0]
     if checksum and checksum != xxhash.xxh3_64_intdigest(data[row.size :]):
         return None
     logs = {}
@@ -231,7 +239,13 @@ def read_bounds(disk: Disk, path: str) -> RecordedLogs | None:
             is_start_confirmed = checksum != 0 or _complement(bounds.min_start_offset) in words[_START_COMPLEMENT_WORD:]
             logs[key] = RecordedLog(LogState(state), bounds, is_start_confirmed)
     is_from_this_boot = cache_hash in map(_hash, current_page_cache_ids(disk, path))
-    return RecordedLogs(logs=logs, is_from_this_boot=is_from_this_boot, is_final=checksum != 0, lists_all_logs=lists_all_logs == 1)
+    return RecordedLogs(
+        logs=logs,
+        is_from_this_boot=is_from_this_boot,
+        is_final=checksum != 0,
+        lists_all_logs=lists_all_logs == 1,
+        directory_count=directory_count,
+    )
 
 
 def stored_checksum(data: bytes) -> int:

@@ -116,7 +116,8 @@ def test_directory_is_a_replica_only_if_its_topic_id_or_log_bounds_says_so() -> 
     files.write("data/replication-offset-checkpoint", b"0\n1\nt 0 3\n")
     assert offsets(files) == []
     row = RecordedLog(LogState.COMPLETE, LogBounds(end_offset=3))
-    bounds = encode_bounds(SimDisk(), "log-bounds", {PartitionKey(TOPIC_ID, 0): row}, lists_all_logs=True, is_final=True)
+    rows = {PartitionKey(TOPIC_ID, 0): row}
+    bounds = encode_bounds(SimDisk(), "log-bounds", rows, lists_all_logs=True, directory_count=1, is_final=True)
     files.write("data/log-bounds", bounds)
     assert offsets(files) == [0, 1, 2]
     files.write("data/log-bounds", bounds + b"corrupt")

@@ -32,7 +32,7 @@ def filled() -> LogWorld:
 
 def test_rows_stay_writable_after_the_file_has_grown(tmp_path: Path) -> None:
     disk = PosixDisk(str(tmp_path))
-    file = BoundsFile(disk, BOUNDS_FILE, {}, lists_all_logs=False)
+    file = BoundsFile(disk, BOUNDS_FILE, {}, lists_all_logs=False, directory_count=1)
     keys = [PartitionKey(KEY.topic_id, partition) for partition in range(5 * MIN_ROWS)]
     rows = [file.put(key, RecordedLog(LogState.COMPLETE, LogBounds())) for key in keys]
     for key, row in zip(keys, rows, strict=True):

@@ -66,6 +66,17 @@ def test_missing_log_is_recreated_and_reported_when_all_directories_are_online()
     assert not placement.is_recreated(KEY)
 
 
+@pytest.mark.parametrize(("log_dirs", "is_incomplete"), [("ab", False), ("a", True)], ids=["same directories", "one is removed"])
+def test_missing_log_without_an_assigned_directory_may_have_been_in_a_removed_one(log_dirs: str, is_incomplete: bool) -> None:
+    """The controller learns the directory of a new log only after the log may have got records."""
+    node = TwoDirectories()
+    node.manager.verification.reported()
+    node.restart(log_dirs=log_dirs)
+    node.restart(log_dirs=log_dirs)
+    node.create(KEY, is_new=False)
+    assert (KEY in node.manager.verification.incomplete) is is_incomplete
+
+
 @pytest.mark.parametrize("is_same_topic", [True, False])
 def test_replaced_disk_does_not_give_the_log_of_a_deleted_topic_to_its_successor(is_same_topic: bool) -> None:
     node = TwoDirectories()

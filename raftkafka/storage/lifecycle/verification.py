@@ -83,6 +83,10 @@ class LogVerification:
     _files: dict[LogDirectory, BoundsFile] = attrs.field(factory=dict)
     _lists_all_logs: bool = False
 
+    @property
+    def _directory_count(self) -> int:
+        return len(self._placement.directories)
+
     # Startup.
 
     def read(self, directory: LogDirectory) -> None:
@@ -187,7 +191,8 @@ class LogVerification:
     def find_missing(self) -> None:
         """Finds the logs that are missing. Call it when all logs are open."""
         current = [self._current(directory) for directory in self._placement.directories]
-        self._lists_all_logs = all(previous is not None and previous.lists_all_logs for previous in current)
+        is_directory_gone = any(previous.directory_count > self._directory_count for previous in self._previous.values())
+        self._lists_all_logs = not is_directory_gone and all(previous is not None and previous.lists_all_logs for previous in current)
         for directory in self._placement.online():
             previous = self._current(directory)
             if previous is None:
@@ -200,7 +205,8 @@ class LogVerification:
         for directory in self._placement.online():
             self._missing_rows[directory] = {key: self._missing_row(directory, key) for key in self.incomplete if key not in self._logs}
             try:
-                file = BoundsFile(self._disk, directory.file(BOUNDS_FILE), self._rows_of(directory), lists_all_logs=self._lists_all_logs)
+                path, rows = directory.file(BOUNDS_FILE), self._rows_of(directory)
+                file = BoundsFile(self._disk, path, rows, lists_all_logs=self._lists_all_logs, directory_count=self._directory_count)
                 self._disk.delete(directory.file(OUTDATED_BOUNDS_FILE))
             except DiskError as error:
                 self._stop_recording(directory, error)
@@ -276,8 +282,10 @@ class LogVerification:
 
     def final_write(self, directory: LogDirectory) -> FileWrite:
         """Returns the write that makes the file durable in a graceful shutdown."""
-        path = directory.file(BOUNDS_FILE)
-        data = encode_bounds(self._disk, path, self._rows_of(directory), lists_all_logs=self._lists_all_logs, is_final=True)
+        path, rows = directory.file(BOUNDS_FILE), self._rows_of(directory)
+        data = encode_bounds(
+            self._disk, path, rows, lists_all_logs=self._lists_all_logs, directory_count=self._directory_count, is_final=True
+        )
         return FileWrite(path, data)
 
     def _check_end(self, directory: LogDirectory, log: PartitionLog, expected: Expectation) -> str | None:

@@ -245,15 +245,13 @@ class LogManager:
             with self._using(directory):
                 yield from self.moves.restarting_moves(found[directory.path].copies)
         self.verification.find_missing()
-        if self.verification.incomplete:  # A kill before `renew_stamps` would make the files a copy, whose recorded ends do not count.
+        if self.lost or any(log.offline_reason is not None for log in self._logs.values()):
+            self._note_data_loss()
+        elif self.verification.incomplete:  # A kill before `renew` would make the files a copy, whose recorded ends do not count.
             self._running.withdraw(has_recovered=False)
         self.verification.begin_recording()
-        self._running.renew_stamps()
+        self._running.renew(self.previous_broker_epoch)
         self._loading = False
-        if any(log.offline_reason is not None for log in self._logs.values()):
-            self._note_data_loss()
-        elif self.verification.incomplete:
-            self._running.withdraw(has_recovered=True)
         self._loaded = True
         progress.ended()
         unsafe_keep_markers = Rule.CLEAR_SHUTDOWN_MARKER in self._settings.disabled_rules
@@ -531,11 +529,8 @@ class LogManager:
         self._stopping = True
         self.cleaner.stop()
         self.moves.stop()
-        for directory in list(self.placement.online()):
-            if self._loading:
-                if directory.clean and not directory.is_marker_revoked:
-                    self._flushes.begin(Flush(directory=directory), writes=[_marker(directory, broker_epoch)])
-            else:
+        if not self._loading:
+            for directory in list(self.placement.online()):
                 shutdown = DirectoryShutdown(
                     directory=directory,
                     logs=self._logs_in(directory),
@@ -555,9 +550,9 @@ class LogManager:
         for log in self._logs_in(directory):
             self._checkpoints.note(directory, log)
         bounds = self.verification.final_write(directory)
-        writes = [*directory.changed_checkpoints(), *self.incarnations.missing_writes(directory), bounds, _marker(directory, broker_epoch)]
-        running_marker = self._running.mark_stopped(directory, broker_epoch, bounds.data)
-        self._flushes.begin(Flush(directory=directory), writes=writes, syncs=[running_marker])
+        clean_marker = FileWrite(directory.file(CLEAN_SHUTDOWN_FILE), encode_clean_shutdown(broker_epoch))
+        writes = [*directory.changed_checkpoints(), *self.incarnations.missing_writes(directory), bounds, clean_marker]
+        self._flushes.begin(Flush(directory=directory), writes=writes, syncs=[self._running.mark_stopped(directory, bounds.data)])
 
     # Loading.
 
@@ -839,7 +834,3 @@ def _require_identity(directory: LogDirectory) -> None:
 
 def _offline_event(log: PartitionLog, reason: str) -> ObservedEvent:
     return observed("log-offline", topic=log.topic, partition=log.partition, reason=reason)
-
-
-def _marker(directory: LogDirectory, broker_epoch: int) -> FileWrite:
-    return FileWrite(directory.file(CLEAN_SHUTDOWN_FILE), encode_clean_shutdown(broker_epoch))

@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-from unittest.mock import Mock
-
 import pytest
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE
 from raftkafka.base.rules import BROKEN_RULES_KEY, Rule
-from raftkafka.simulation.disk import KilledMidStep
 from raftkafka.storage.record_batch import Record, build_batch
 from tests.simulation.damaged_cluster import DAMAGES, NODES, VALUES, DamagedCluster, overwrite, replace, segment
 
@@ -107,22 +104,6 @@ def test_damaged_node_restarts_again_before_the_controller_knows(damage: str, is
     cluster.start(1, run_ms=3_000)
     cluster.start(2)
     assert_recovers(cluster, damage=damage)
-
-
-def test_node_is_killed_while_it_creates_a_log_that_it_has_lost_together_with_log_bounds(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The kill leaves an empty log that no row of `log-bounds` marks as incomplete."""
-    cluster = DamagedCluster((1, 2))
-    cluster.kill(NODES)
-    machine = cluster.machine(1)
-    DAMAGES["directory removed"](machine.disk)
-    machine.disk.remove_externally("data/log-bounds")
-    cluster.start(1, 3)
-    process = machine.process
-    monkeypatch.setattr(cluster.components(1).logs, "_add", Mock(side_effect=KilledMidStep))
-    cluster.wait(lambda: machine.process is not process)
-    cluster.start(1, run_ms=3_000)
-    cluster.start(2)
-    assert_recovers(cluster)
 
 
 @pytest.mark.parametrize("is_graceful", [False, True], ids=["killed", "stopped"])

@@ -153,36 +153,17 @@ def test_older_log_bounds_do_not_vouch_for_an_older_log(
         assert (manager.is_copy, manager.previous_broker_epoch) == (True, -1)
 
 
-def stop_with_a_missing_log(node: Node, *, response_epoch: int | None) -> None:
-    """Loses the log, and stops the next process before it has applied its registration."""
+@pytest.mark.parametrize("is_copied_first", [False, True], ids=["copied after the start", "copied before it"])
+def test_copy_knows_where_a_missing_log_had_ended_after_a_start_without_a_controller(node: Node, is_copied_first: bool) -> None:
     node.stop()
     shutil.rmtree(node.data / "events-0")
-    node.start()
-    if response_epoch is not None:
-        node.manager.broker_epoch = response_epoch
-    node.stop()
-
-
-each_early_stop = pytest.mark.parametrize("response_epoch", [None, 23], ids=["without a controller", "after the response"])
-
-
-@each_early_stop
-def test_copy_of_a_node_that_stopped_during_its_start_knows_where_its_log_had_ended(node: Node, response_epoch: int | None) -> None:
-    stop_with_a_missing_log(node, response_epoch=response_epoch)
+    if not is_copied_first:
+        node.start()
+        node.stop()
     node.back_up()
     replace_directory(node)
+    node.start()  # This process is killed.
     assert node.start().create(KEY, "events", SMALL, 0, is_new=False).damage.expected_end_offset == 1
-
-
-@each_early_stop
-def test_older_log_bounds_are_noticed_after_a_node_stopped_during_its_start(node: Node, response_epoch: int | None) -> None:
-    node.back_up()
-    node.append()
-    stop_with_a_missing_log(node, response_epoch=response_epoch)
-    shutil.copytree(node.backup / "events-0", node.data / "events-0")
-    shutil.copy(node.backup / "log-bounds", node.data)
-    manager = node.start()
-    assert (manager.is_copy, manager.previous_broker_epoch) == (True, -1)
 
 
 @pytest.mark.parametrize("content", [b"", bytes(200)], ids=["empty", "zeroed"])

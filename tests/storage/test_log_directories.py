@@ -150,6 +150,7 @@ def test_directory_from_an_earlier_shutdown_makes_the_node_a_copy() -> None:
 
 def test_clean_shutdown_marks_only_online_directories() -> None:
     node = TwoDirectories()
+    node.manager.registered(node.broker_epoch)
     keys = [PartitionKey(KEY.topic_id, partition) for partition in range(4)]
     for key in keys:
         node.create(key).append_as_leader(bytearray(produced(b"v")), leader_epoch=0, wall_ms=1000)

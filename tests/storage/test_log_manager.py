@@ -208,13 +208,13 @@ def test_shutdown_during_loading_keeps_the_previous_clean_state() -> None:
         next(loading)
     assert not manager.ready
     manager.tick(100_000, 100_000)
-    run_to_completion(manager.closing(broker_epoch=9))
+    run_to_completion(manager.closing(broker_epoch=5))
     assert len(list(loading)) <= 1  # Loading ends early.
     execute_effects(manager, world.disk, [])
     assert manager.shut_down
     assert checkpoints == {name: world.disk.read_file(f"data/{name}") for name in checkpoints}
     world.restart()
-    assert world.manager.previous_broker_epoch == 9
+    assert world.manager.previous_broker_epoch == 5
     assert (world.log.log_end_offset, world.manager.checkpointed_high_watermark(KEY)) == (1, 1)
 
 

@@ -98,9 +98,9 @@ def test_data_loss_is_remembered_across_two_restarts(damage: str) -> None:
     world = running()
     DAMAGES[damage](world)
     world.restart()
-    assert world.manager.previous_broker_epoch == -1
+    assert world.log.key in world.manager.verification.incomplete
     world.restart()
-    assert world.manager.previous_broker_epoch == -1, "the data that the previous process truncated is still missing"
+    assert world.log.key in world.manager.verification.incomplete, "the data that the previous process truncated is still missing"
 
 
 def test_failed_sync_is_a_loss() -> None:

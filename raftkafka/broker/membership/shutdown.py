@@ -82,9 +82,8 @@ class Shutdown:
     def _close(self) -> None:
         self.step = Step.CLOSING
         self._deadline_ms = NEVER_MS
-        lifecycle, logs = self._components.lifecycle, self._components.logs
+        logs = self._components.logs
         self._components.replicas.checkpoint_high_watermarks()
-        # A process that never got a broker epoch has not modified any log, so the previous process's clean shutdown marker is still valid.
-        broker_epoch = lifecycle.broker_epoch if lifecycle is not None else -1
-        self._components.scheduler.add(logs.closing(broker_epoch if broker_epoch >= 0 else logs.previous_broker_epoch))
+        # A process that has not applied its registration has not modified any log, so it passes on the previous epoch, as after a kill.
+        self._components.scheduler.add(logs.closing(logs.broker_epoch if logs.broker_epoch >= 0 else logs.previous_broker_epoch))
         self._observe(observed("closing-logs", left=len(logs)))

@@ -10,7 +10,8 @@ A killed process has lost nothing, and its replicas stay eligible to lead as aft
 - The files are not a copy.
 - No directory and no fsync has failed since, because the kernel may have dropped the pages that it could not write.
 - Recovery truncated at most the write that the kill interrupted, which was never acknowledged.
-- Every log still has the records that were written to it (`lifecycle/verification.py`).
+
+The broker still verifies each log, and an incomplete one loses its eligibility (`lifecycle/verification.py`).
 
 A copy proves nothing about its logs, because the original may have acknowledged more records since. The marker therefore records what a
 copy does not preserve:
@@ -28,6 +29,7 @@ The original files can be outdated too, such as those of a former disk (`incarna
 Invariants
 - The marker is withdrawn before recovery truncates a completed write, so that a second kill cannot hide the loss. The withdrawal needs no
   fsync, because a power failure that undoes it also ends the boot that the marker names.
+- A graceful shutdown writes the marker's broker epoch to the clean shutdown marker, unless it was withdrawn. That pairs the two files.
 - A power failure never makes the original look like a copy.
 - A copy stays marked as one until the controller has registered the broker.
 
@@ -123,11 +125,14 @@ class RunningMarker:
         for directory in self._directories():
             self._write_or_delete(directory, _Marker(is_from_this_boot=True, broker_epoch=broker_epoch))
 
-    def renew_stamps(self) -> None:
-        """Writes the markers again. Call it when this process has replaced `log-bounds`."""
+    def renew(self, previous_broker_epoch: int) -> None:
+        """Writes the markers again, with the epoch that this process passes on until it registers.
+
+        Call it when all logs are open, and this process has replaced `log-bounds`.
+        """
         for directory in self._directories():
             if directory in self._markers:
-                self._write(directory, self._markers[directory])
+                self._write(directory, self._successor(directory, previous_broker_epoch, is_from_this_boot=True))
 
     def mark_copy(self) -> None:
         """Makes the next process count the files as a copy, unless this one registers with all its logs open."""
@@ -140,18 +145,22 @@ class RunningMarker:
         It still names this boot if all logs are open. Before that, the next process may have to recover from a power failure too.
         """
         for directory in self._directories():
-            is_copy = self._markers.get(directory, _Marker()).is_copy
-            self._write_or_delete(directory, _Marker(is_from_this_boot=has_recovered, is_copy=is_copy))
+            self._write_or_delete(directory, self._successor(directory, NOTHING_KNOWN, is_from_this_boot=has_recovered))
 
-    def mark_stopped(self, directory: LogDirectory, broker_epoch: int, final_bounds: bytes) -> str:
+    def mark_stopped(self, directory: LogDirectory, final_bounds: bytes) -> str:
         """Records that a graceful shutdown has made the logs of a directory durable. Returns the path that the caller must fsync.
 
-        The caller must write `final_bounds` to `log-bounds` before it writes the clean shutdown marker. That marker must have
-        `broker_epoch` too, which is how the next process knows that both are from the same shutdown.
+        The caller must write `final_bounds` to `log-bounds` before it writes the clean shutdown marker.
         """
-        marker = attrs.evolve(self._markers.get(directory, _Marker()), broker_epoch=broker_epoch, is_stopped=True)
+        marker = attrs.evolve(self._markers.get(directory, _Marker()), is_stopped=True)
         self._write(directory, marker, bounds_checksum=stored_checksum(final_bounds))
         return directory.file(RUNNING_FILE)
+
+    def _successor(self, directory: LogDirectory, broker_epoch: int, *, is_from_this_boot: bool) -> _Marker:
+        """Returns the marker of a running process. It still says that the files are a copy, and whether their original had stopped."""
+        former = self._markers.get(directory, _Marker())
+        marker = _Marker(is_from_this_boot=is_from_this_boot, broker_epoch=broker_epoch)
+        return attrs.evolve(marker, is_copy=True, is_stopped=former.is_stopped) if former.is_copy else marker
 
     def _write_or_delete(self, directory: LogDirectory, marker: _Marker) -> None:
         """Replaces a marker, or else deletes it. Other metadata, such as a backup, would still accept its old broker epoch."""

@@ -86,6 +86,8 @@ def test_a_hanging_test_fails_with_stacks_and_logs_and_the_next_test_runs(tmp_pa
     assert "2 failed, 1 passed" in output, output
     for expected in ("did not end within 600 s", "in test_blocked\n", "in blocked_in_a_thread", "in blocked_in_a_task", "node1 is ready"):
         assert expected in output, output
+    is_reported_at_once = "test_hanging.py::test_blocked has failed:" in output.partition("= FAILURES =")[0]
+    assert is_reported_at_once == bool(options), output
 
 
 def test_a_test_that_cannot_be_interrupted_ends_its_worker_and_is_not_run_again(tmp_path: Path) -> None:

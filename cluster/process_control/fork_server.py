@@ -41,25 +41,30 @@ class ForkServer:
                 )
 
     def launch(self, command: Sequence[str], /, *, log: int, sockets: Sequence[tuple[str, int]]) -> int:
-        """Implements `Launch`. If the fork server has exited, the node starts as a new program and can log the problem itself."""
+        """Implements `Launch`. If the fork server has exited or timed out, the node starts as a new program and can log any problem."""
         own = program()
         response = b""
         if self._process is not None and list(command[: len(own)]) == own:
             order = json.dumps({"arguments": command[len(own) :], "options": [option for option, _ in sockets]}).encode() + b"\n"
-            with contextlib.suppress(OSError):
+            try:
                 # Sockets that wait in the queue of a server that is still importing would keep their ports after this process is killed.
                 self._is_ready = self._is_ready or bool(self._ours.recv(1))
                 socket.send_fds(self._ours, [order], [log, *(descriptor for _, descriptor in sockets)])
                 response = self._ours.recv(32)
+            except OSError:
+                self._hang_up()  # A late response would pass for that of the next request. A node that cannot send it exits instead.
         return int(response) if response else launch_program(command, log=log, sockets=sockets)
 
     def close(self) -> None:
         """Stops the fork server. Its nodes keep running."""
-        with contextlib.suppress(OSError):
-            self._ours.shutdown(socket.SHUT_WR)  # Unlike `close`, this takes effect while a forked child holds the socket.
+        self._hang_up()
         self._ours.close()
         if self._process is not None:
             self._process.wait()
+
+    def _hang_up(self) -> None:
+        with contextlib.suppress(OSError):
+            self._ours.shutdown(socket.SHUT_RDWR)  # Unlike `close`, this takes effect while a forked child holds the socket.
 
     def __enter__(self) -> ForkServer:
         return self

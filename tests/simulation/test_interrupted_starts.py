@@ -144,9 +144,18 @@ def test_incomplete_log_does_not_replace_the_intact_one(case: str) -> None:
         assert_keeps(cluster, VALUES)
 
 
+@pytest.mark.parametrize("is_restored_first", [False, True], ids=["restored afterwards", "restored before"])
 @pytest.mark.parametrize("interruption", with_sweep(INTERRUPTIONS, sample=["stopped while loading"]))
-def test_older_log_bounds_do_not_vouch_for_an_older_log_afterwards(interruption: str) -> None:
+def test_older_log_bounds_do_not_vouch_for_an_older_log(interruption: str, is_restored_first: bool) -> None:
     backup: dict[str, bytes] = {}
+
+    def restore(cluster: DamagedCluster) -> None:
+        cluster.kill([2])
+        disk = cluster.machine(1).disk
+        disk.remove_externally(DIRECTORY)
+        disk.make_dir(DIRECTORY)
+        for path, data in backup.items():
+            disk.replace_file(path, data)
 
     def prepare() -> DamagedCluster:
         cluster = DamagedCluster((1, 2))
@@ -157,15 +166,13 @@ def test_older_log_bounds_do_not_vouch_for_an_older_log_afterwards(interruption:
         cluster.wait_until_healthy()
         cluster.produce(b"late")
         cluster.stop([1])
+        if is_restored_first:
+            restore(cluster)
         return cluster
 
     for cluster in interrupted_at_each_point(prepare, interruption):
-        cluster.kill([2])
-        disk = cluster.machine(1).disk
-        disk.remove_externally(DIRECTORY)
-        disk.make_dir(DIRECTORY)
-        for path, data in backup.items():
-            disk.replace_file(path, data)
+        if not is_restored_first:
+            restore(cluster)
         assert_keeps(cluster, [*VALUES, b"late"])
 
 

@@ -92,7 +92,10 @@ class RunningMarker:
                 self._markers[directory] = self._read(directory)
 
     def identify(self) -> None:
-        """Sets the attributes that tell a copy from the original. Call it when the clean shutdown markers have been read."""
+        """Sets the attributes that tell a copy from the original. Call it when the clean shutdown markers have been read.
+
+        It stores that result at once, because recovery changes the files that show it.
+        """
         shutdown_epochs = {directory.clean_broker_epoch for directory in self._directories() if directory.clean}
         has_older_directory = len(shutdown_epochs) > 1  # A snapshot of one disk may have been rolled back, which keeps all inodes.
         for directory, marker in self._markers.items():
@@ -101,10 +104,11 @@ class RunningMarker:
                 self._markers[directory] = attrs.evolve(marker, is_copy=True, is_stopped=False)
         for directory, marker in self._markers.items():
             if marker.is_copy or has_older_directory or (marker.stamps is None and marker.is_from_this_boot and not directory.clean):
-                self._markers[directory] = attrs.evolve(marker, is_copy=True)
-                self.is_copy = True
                 has_foreign_shutdown = directory.clean and directory.clean_broker_epoch != marker.broker_epoch
-                self.is_copy_of_running_node |= not marker.is_stopped or has_foreign_shutdown
+                was_stopped = marker.is_stopped and not has_foreign_shutdown
+                self.is_copy = True
+                self.is_copy_of_running_node |= not was_stopped
+                self._write(directory, attrs.evolve(marker, is_copy=True, is_stopped=was_stopped))
 
     def killed_epoch(self) -> int:
         """Returns the broker epoch of the previous process if it was killed without losing data, or -1 if data may be missing."""

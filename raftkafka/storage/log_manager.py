@@ -134,6 +134,7 @@ class LogManager:
         """The logs that were found at startup, until `check_assignment` has compared them with the metadata."""
         self._withdrawing: dict[LogDirectory, None] = {}
         self._unsafe_hide_offline_logs = Rule.REPORT_OFFLINE_REPLICAS in settings.disabled_rules
+        self._is_identified = False
         self._loading = False
         self._loaded = False
         self._stopping = False
@@ -219,6 +220,9 @@ class LogManager:
             self.previous_broker_epoch = epochs[0]
         elif not self._settings.like_kafka:  # In Apache Kafka, even a kill without a reboot is an unclean shutdown.
             self.previous_broker_epoch = self._running.killed_epoch()
+        self._is_identified = True
+        if self.lost:
+            self._note_data_loss()
 
     def loading(self) -> Generator[int, None, None]:
         """Opens all logs in steps, and recovers those that need it. Ends early if the node is shutting down."""
@@ -245,7 +249,7 @@ class LogManager:
             with self._using(directory):
                 yield from self.moves.restarting_moves(found[directory.path].copies)
         self.verification.find_missing()
-        if self.lost or any(log.offline_reason is not None for log in self._logs.values()):
+        if any(log.offline_reason is not None for log in self._logs.values()):
             self._note_data_loss()
         elif self.verification.incomplete:  # A kill before `renew` would make the files a copy, whose recorded ends do not count.
             self._running.withdraw(has_recovered=False)
@@ -268,6 +272,8 @@ class LogManager:
 
     def registered(self, broker_epoch: int) -> None:
         """Records the broker epoch of this process, and writes the running marker."""
+        if self._stopping:  # The shutdown may have passed on the previous epoch already.
+            return
         self.broker_epoch = broker_epoch
         self._running.write(broker_epoch)
         self.incarnations.registered()
@@ -520,7 +526,7 @@ class LogManager:
             self.failure = f"cannot remove the clean shutdown marker: {error}"
         self.cleaner.persist_failed(token, error)
 
-    def closing(self, broker_epoch: int) -> Generator[int, None, None]:
+    def closing(self) -> Generator[int, None, None]:
         """Closes all logs permanently, in steps. Each directory is flushed, and then its clean shutdown marker is written.
 
         The process may exit once `shut_down` is true. A failed disk operation prevents the marker, so the next startup recovers that
@@ -538,7 +544,7 @@ class LogManager:
                     unsafe_skip_sync=Rule.SYNC_BEFORE_MARKER in self._settings.disabled_rules,
                     report_offline=self._report_offline,
                     observe=self._emit,
-                    finish=partial(self._finish_shutdown, directory, broker_epoch),
+                    finish=partial(self._finish_shutdown, directory),
                 )
                 yield from shutdown.closing()
         self._closed = True
@@ -546,10 +552,12 @@ class LogManager:
     def _logs_in(self, directory: LogDirectory) -> list[PartitionLog]:
         return [self._logs[key] for key in self.placement.keys_in(directory)] if self.placement.several else list(self._logs.values())
 
-    def _finish_shutdown(self, directory: LogDirectory, broker_epoch: int) -> None:
+    def _finish_shutdown(self, directory: LogDirectory) -> None:
         for log in self._logs_in(directory):
             self._checkpoints.note(directory, log)
         bounds = self.verification.final_write(directory)
+        # A process that has not applied its registration has not modified any log, so it passes on the previous epoch, as after a kill.
+        broker_epoch = self.broker_epoch if self.broker_epoch >= 0 else self.previous_broker_epoch
         clean_marker = FileWrite(directory.file(CLEAN_SHUTDOWN_FILE), encode_clean_shutdown(broker_epoch))
         writes = [*directory.changed_checkpoints(), *self.incarnations.missing_writes(directory), bounds, clean_marker]
         self._flushes.begin(Flush(directory=directory), writes=writes, syncs=[self._running.mark_stopped(directory, bounds.data)])
@@ -734,7 +742,8 @@ class LogManager:
         self.lost = True
         if not self._loaded:
             self.previous_broker_epoch = CLEAN_EPOCH_UNKNOWN
-        self._running.withdraw(has_recovered=not self._loading)
+        if self._is_identified:  # The markers say how the previous process exited, so `identify` must read them first.
+            self._running.withdraw(has_recovered=not self._loading)
 
     def _emit(self, output: Persist | ObservedEvent) -> None:
         self._outputs.append(output)

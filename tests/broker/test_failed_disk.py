@@ -79,7 +79,7 @@ def test_graceful_shutdown_completes_despite_a_disk_failure() -> None:
     node.create_topic("orders", flush_messages="1")
     produce(node)
     manager = node.node.components.logs
-    run_to_completion(manager.closing(1))
+    run_to_completion(manager.closing())
     (persist,) = [output for output in manager.drain() if isinstance(output, Persist)]
     manager.persist_failed(persist.token, DiskError("data/orders-0", "input/output error"))
     assert manager.failure is None

@@ -234,7 +234,7 @@ class CompactWorld:
         self.manager.high_watermark_of = lambda key: self.log.log_end_offset if self.high_watermark is None else self.high_watermark
 
     def shut_down_cleanly(self) -> None:
-        run_to_completion(self.manager.closing(5))
+        run_to_completion(self.manager.closing())
         self.process_pending()
         self.restart()
 

@@ -118,7 +118,8 @@ class LogWorld:
         self.process_pending()
 
     def shut_down_cleanly(self, broker_epoch: int = 5) -> None:
-        run_to_completion(self.manager.closing(broker_epoch))
+        self.manager.broker_epoch = broker_epoch
+        run_to_completion(self.manager.closing())
         self.process_pending()
 
     def restart(self) -> None:

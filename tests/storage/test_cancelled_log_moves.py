@@ -68,7 +68,7 @@ def test_cancelling_a_move_after_any_step_loses_nothing(cancellation: str) -> No
         if cancellation == "move back":
             world.manager.move(PLACE, source)
         elif cancellation == "graceful shutdown":
-            run_to_completion(world.manager.closing(1))
+            run_to_completion(world.manager.closing())
         if cancellation != "kill":
             for persist in pending:
                 complete(world, persist)
@@ -92,7 +92,7 @@ def test_cancelling_the_start_that_resumes_a_move_after_any_step_loses_nothing(m
         world.manager = LogManager(disk=world.disk, log_dirs=["a", "b"], default_config=CONFIG, rng=random.Random(99))
         world.manager.identify()
         done = len(list(islice(world.manager.loading(), limit)))
-        run_to_completion(world.manager.closing(1))
+        run_to_completion(world.manager.closing())
         world.process_pending()
         world.disk.kill()
         world.start()
@@ -210,7 +210,7 @@ def test_restart_keeps_an_unfinished_copy_if_the_source_has_a_corrupt_batch(monk
     first_segment = world.log.segments[0].log_path.rpartition("/")[2]
     copied = world.disk.read_file(f"{target}/{copy}/{first_segment}")
     assert copied and len(world.log.segments) > 1
-    run_to_completion(world.manager.closing(1))
+    run_to_completion(world.manager.closing())
     while not world.manager.shut_down:
         world.process_pending()
     position, _ = world.log.segments[0].find(3)

@@ -90,7 +90,7 @@ def test_segment_from_before_a_compaction_keeps_its_transaction_aborted() -> Non
         world.append((b"other", b"value" * 80), producer_id=7, producer_epoch=number + 1, base_sequence=0)
         world.clean()
     assert not world.log.segments[0].transaction_index.entries
-    run_to_completion(world.manager.closing(5))
+    run_to_completion(world.manager.closing())
     world.process_pending()
     world.disk.replace_file(path, backup)
     world.restart()

@@ -59,8 +59,7 @@ class Node:
         self.manager.create(KEY, "events", SMALL, 0).append_as_leader(batch, leader_epoch=0, wall_ms=0, origin=AppendOrigin.CLIENT)
 
     def stop(self) -> None:
-        is_registered = self.manager.broker_epoch >= 0
-        run_to_completion(self.manager.closing(self.manager.broker_epoch if is_registered else self.manager.previous_broker_epoch))
+        run_to_completion(self.manager.closing())
         execute_effects(self.manager, self.disk, [])
 
     def back_up(self) -> None:

@@ -81,7 +81,7 @@ def live(disk: SimDisk) -> LogManager:
     manager.delete(key_of(0, topic_number=2), next(clock), Reason.TOPIC_DELETION)
     manager.set_aside(key_of(1, topic_number=2), next(clock), why="a test")
     run_background_work(manager, disk, clock)
-    run_to_completion(manager.closing(100))
+    run_to_completion(manager.closing())
     run_background_work(manager, disk, clock)
     return manager
 

@@ -12,7 +12,7 @@ from raftkafka.base.scheduler import run_to_completion
 from raftkafka.storage.directories.meta_properties import MetaProperties, write_meta_properties
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.recovery.incarnations import INCARNATIONS_FILE
-from tests.storage.log_world import KEY, produced
+from tests.storage.log_world import KEY, execute_effects, produced
 from tests.storage.test_log_directories import TwoDirectories
 from tests.storage.test_log_manager import persists
 
@@ -25,7 +25,7 @@ def register(manager: LogManager, incarnation_id: bytes) -> None:
 
 
 def shut_down(node: TwoDirectories) -> None:
-    run_to_completion(node.manager.closing(node.broker_epoch))
+    run_to_completion(node.manager.closing())
     while not node.manager.shut_down:
         for persist in persists(node.manager):
             node.disk.persist(persist)
@@ -50,6 +50,17 @@ def test_process_that_has_tried_to_register_is_listed_with_its_predecessor(node:
 def test_registration_removes_the_earlier_processes(node: TwoDirectories) -> None:
     register(node.restart(), SECOND)
     assert node.restart().incarnations.earlier_ids == (SECOND,)
+
+
+def test_registration_that_is_applied_during_the_shutdown_leaves_the_previous_one_valid(node: TwoDirectories) -> None:
+    manager = node.restart()
+    manager.broker_epoch = -1
+    manager.incarnations.begin_registration(SECOND)
+    run_to_completion(manager.closing())
+    manager.registered(SECOND[0])
+    execute_effects(manager, node.disk, [])
+    manager = node.restart()
+    assert (manager.previous_broker_epoch, manager.incarnations.earlier_ids) == (FIRST[0], (FIRST, SECOND))
 
 
 def test_process_that_has_run_without_a_directory_is_not_listed_even_after_a_later_attempt(node: TwoDirectories) -> None:

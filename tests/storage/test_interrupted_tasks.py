@@ -89,7 +89,7 @@ def lose_power(world: CompactWorld) -> None:
 
 
 def shut_down(world: CompactWorld) -> None:
-    run_to_completion(world.manager.closing(5))
+    run_to_completion(world.manager.closing())
     world.process_pending()
     world.lose_power(world.disk.operations)
 
@@ -168,7 +168,7 @@ def after_power_failure_without_checkpoints() -> CompactWorld:
 
 def after_shutdown() -> CompactWorld:
     world = durable_log()
-    run_to_completion(world.manager.closing(5))
+    run_to_completion(world.manager.closing())
     world.process_pending()
     return world
 
@@ -193,7 +193,7 @@ def test_interrupted_loading_loses_nothing(prepare: Callable[[], CompactWorld], 
 
 
 def closing(world: CompactWorld) -> Iterator[object]:
-    yield from world.manager.closing(5)
+    yield from world.manager.closing()
     yield from ticks(world, lambda: world.manager.shut_down)
 
 

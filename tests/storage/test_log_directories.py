@@ -142,10 +142,32 @@ def test_directory_from_an_earlier_shutdown_makes_the_node_a_copy() -> None:
     node = TwoDirectories()
     for log_dirs in ("a", "ab"):
         node.manager.registered(node.broker_epoch)
-        run_to_completion(node.manager.closing(node.broker_epoch))
+        run_to_completion(node.manager.closing())
         execute_effects(node.manager, node.disk, [])
         assert node.restart(log_dirs=log_dirs).is_copy == (log_dirs == "ab")
     assert node.restart().is_copy
+
+
+@pytest.mark.parametrize("failing", [(), ("b",)], ids=["both work", "the other one is unreadable"])
+@pytest.mark.parametrize("has_older_bounds", [False, True], ids=["without log-bounds", "with an older log-bounds"])
+def test_failed_directory_does_not_hide_the_loss_in_another_one(has_older_bounds: bool, failing: tuple[str, ...]) -> None:
+    node = TwoDirectories()
+    node.manager.registered(node.broker_epoch)
+    directory = node.create(KEY).directory
+    assert directory.startswith("a/")
+    run_to_completion(node.manager.closing())
+    execute_effects(node.manager, node.disk, [])
+    older_bounds = node.disk.stored_bytes("a/log-bounds")
+    node.restart().registered(node.broker_epoch)
+    node.create(KEY).append_as_leader(bytearray(produced(b"v")), leader_epoch=0, wall_ms=1000)
+    node.disk.shorten_externally(f"{directory}/{0:020}.log", 0)
+    if has_older_bounds:
+        node.disk.overwrite_externally("a/log-bounds", 0, older_bounds)
+        node.disk.shorten_externally("a/log-bounds", len(older_bounds))
+    else:
+        node.disk.remove_externally("a/log-bounds")
+    manager = node.restart(failing=failing)
+    assert manager.is_copy or KEY in manager.verification.incomplete
 
 
 def test_clean_shutdown_marks_only_online_directories() -> None:
@@ -157,7 +179,7 @@ def test_clean_shutdown_marks_only_online_directories() -> None:
     node.disk.failing = ("b",)
     with pytest.raises(ApiError):
         next(log for log in node.manager if log.directory[0] == "b").append_as_leader(bytearray(produced(b"v")), leader_epoch=0, wall_ms=1)
-    run_to_completion(node.manager.closing(node.broker_epoch))
+    run_to_completion(node.manager.closing())
     for _ in range(2):
         for persist in persists(node.manager):
             node.disk.persist(persist)

@@ -208,7 +208,7 @@ def test_shutdown_during_loading_keeps_the_previous_clean_state() -> None:
         next(loading)
     assert not manager.ready
     manager.tick(100_000, 100_000)
-    run_to_completion(manager.closing(broker_epoch=5))
+    run_to_completion(manager.closing())
     assert len(list(loading)) <= 1  # Loading ends early.
     execute_effects(manager, world.disk, [])
     assert manager.shut_down
@@ -370,7 +370,7 @@ def test_meta_properties() -> None:
 def test_clean_shutdown_flushes_the_data_and_then_the_marker() -> None:
     world = LogWorld()
     world.append(b"a")
-    run_to_completion(world.manager.closing(5))
+    run_to_completion(world.manager.closing())
     (data,) = persists(world.manager)
     assert "data/events-0/00000000000000000000.log" in data.syncs
     world.manager.persisted(data.token)
@@ -401,7 +401,8 @@ def test_clean_shutdown_makes_everything_durable() -> None:
 def test_nothing_is_appended_after_a_clean_shutdown_begins() -> None:
     world = LogWorld()
     world.append(b"a")
-    run_to_completion(world.manager.closing(5))
+    world.manager.registered(5)
+    run_to_completion(world.manager.closing())
     with pytest.raises(ApiError, match="KAFKA_STORAGE_ERROR"):
         world.append(b"after the last flush")
     with pytest.raises(ApiError, match="KAFKA_STORAGE_ERROR"):
@@ -415,7 +416,7 @@ def test_nothing_is_appended_after_a_clean_shutdown_begins() -> None:
 def test_no_log_is_created_after_a_clean_shutdown_begins() -> None:
     """The marker would vouch for records that nothing has made durable."""
     world = LogWorld()
-    run_to_completion(world.manager.closing(5))
+    run_to_completion(world.manager.closing())
     with pytest.raises(ApiError, match="stopping"):
         world.manager.create(OTHER_KEY, "other", SMALL, 0)
     assert not world.disk.exists("data/other-0")
@@ -426,7 +427,8 @@ def test_log_that_is_deleted_before_its_turn_to_close_leaves_the_shutdown_clean(
     world.append(b"a")
     other = world.manager.create(OTHER_KEY, "other", SMALL, 0)
     other.append_as_follower(replicated(0, 0, b"b"))
-    closing = world.manager.closing(5)
+    world.manager.registered(5)
+    closing = world.manager.closing()
     next(closing)
     world.manager.delete(OTHER_KEY, now_ms=0, reason=Reason.TOPIC_DELETION)
     run_to_completion(closing)
@@ -438,7 +440,7 @@ def test_log_that_is_deleted_before_its_turn_to_close_leaves_the_shutdown_clean(
 def test_failed_flush_prevents_the_clean_shutdown_marker() -> None:
     world = LogWorld()
     world.append(b"a")
-    run_to_completion(world.manager.closing(5))
+    run_to_completion(world.manager.closing())
     (data,) = persists(world.manager)
     world.manager.persist_failed(data.token, DiskError("data/events-0", "I/O error"))
     assert world.manager.shut_down
@@ -451,7 +453,7 @@ def test_log_that_fails_to_close_prevents_the_marker_but_not_other_flushes(monke
     other = world.manager.create(OTHER_KEY, "other", SMALL, 0)
     other.append_as_leader(bytearray(produced(b"b")), leader_epoch=0, wall_ms=1000)
     fail_writes(world, monkeypatch, "data/events-0/")
-    run_to_completion(world.manager.closing(5))
+    run_to_completion(world.manager.closing())
     (data,) = persists(world.manager)
     assert "data/other-0/00000000000000000000.log" in data.syncs
     world.manager.persisted(data.token)

@@ -107,7 +107,8 @@ class World:
                 self.moved += output.kind == "log-moved"
 
     def shut_down(self, broker_epoch: int) -> None:
-        run_to_completion(self.manager.closing(broker_epoch))
+        self.manager.broker_epoch = broker_epoch
+        run_to_completion(self.manager.closing())
         while not self.manager.shut_down:
             self.process_pending()
 

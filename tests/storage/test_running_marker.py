@@ -106,7 +106,7 @@ def test_data_loss_is_remembered_across_two_restarts(damage: str) -> None:
 def test_failed_sync_is_a_loss() -> None:
     """The kernel may have dropped the pages that it could not write, so the next process would not see them."""
     world = running()
-    run_to_completion(world.manager.closing(17))
+    run_to_completion(world.manager.closing())
     for output in world.manager.drain():
         if isinstance(output, Persist):
             world.manager.persist_failed(output.token, DiskError(DIRECTORY, "input/output error"))

@@ -66,7 +66,7 @@ def write_log(
                 producer_id=9, producer_epoch=1, control_type=ControlType.ABORT, coordinator_epoch=0, timestamp=TIME + index
             )
             log.append_as_leader(marker, leader_epoch=index // 30, wall_ms=TIME, origin=AppendOrigin.COORDINATOR)
-    run_to_completion(manager.closing(1))
+    run_to_completion(manager.closing())
     for output in manager.drain():
         if isinstance(output, Persist):
             disk.persist(output)

@@ -84,6 +84,5 @@ class Shutdown:
         self._deadline_ms = NEVER_MS
         logs = self._components.logs
         self._components.replicas.checkpoint_high_watermarks()
-        # A process that has not applied its registration has not modified any log, so it passes on the previous epoch, as after a kill.
-        self._components.scheduler.add(logs.closing(logs.broker_epoch if logs.broker_epoch >= 0 else logs.previous_broker_epoch))
+        self._components.scheduler.add(logs.closing())
         self._observe(observed("closing-logs", left=len(logs)))

@@ -535,7 +535,7 @@ class LogSearch:
     def _shut_down(self) -> None:
         self._walk.note("the broker shuts down gracefully")
         self._take_outputs()
-        run_to_completion(self._manager.closing(BROKER_EPOCH))
+        run_to_completion(self._manager.closing())
         self._complete_all_fsyncs()
         if self._walk.chance(0.3):
             self._disk.crash(self._rng)

@@ -9,13 +9,13 @@ Invariants
 - The bounds are current only during the boot and the mount that the file names, or together with a clean shutdown marker.
 
 Format: rows of twelve 64-bit words in the host's byte order. The first row holds `FORMAT`, a hash of the `page_cache_id`, whether the file
-lists all logs, a checksum of the other rows, and the number of the node's log directories. Each other row holds a topic id (two words), a
-partition, a `LogState`, the `LogBounds` and the complement of `min_start_offset`. The rows of format 4 lack that complement, and those of
-releases 0.5.0 and 0.6.0 have only the first four and five of the bounds. A file in another format, or with a wrong checksum, counts as
-missing.
+lists all logs, a checksum of the other rows, the number of the node's log directories, and the number of logs. Each other row holds a topic
+id (two words), a partition, a `LogState`, the `LogBounds` and the complement of `min_start_offset`. The rows of format 4 lack that
+complement, and those of releases 0.5.0 and 0.6.0 have only the first four and five of the bounds. A file in another format, or with a wrong
+checksum, counts as missing.
 
 Only a graceful shutdown writes the checksum, because each append would have to update it. Otherwise it is 0, and damage to the file can
-make an intact log look incomplete.
+make an intact log look incomplete. The number of logs shows if such damage has removed a row. Earlier releases write 0 for both numbers.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ CHECKSUM_START, CHECKSUM_END = 24, 32
 """The byte range of the checksum in the file."""
 
 _ROW = struct.Struct("=12Q")
-_HEADER = struct.Struct("=5Q56x")
+_HEADER = struct.Struct("=6Q48x")
 _ROW_OF_FORMAT = {
     FORMAT: _ROW,
     int.from_bytes(b"bounds\x00\x04"): struct.Struct("=11Q"),
@@ -56,6 +56,7 @@ _ROW_OF_FORMAT = {
 _TOPIC_ID = struct.Struct("=2Q")
 _WORDS_PER_ROW = 12
 _LISTS_ALL_LOGS_WORD = 2
+_LOG_COUNT_WORD = 5
 _STATE_WORD = 3
 _START_OFFSET_WORD = 4
 _END_OFFSET_WORD = 5
@@ -186,12 +187,14 @@ class BoundsFile:
                 self._words[index] = word
         row.write(recorded.bounds)
         row.set_state(recorded.state)
+        self._words[_LOG_COUNT_WORD] = len(self.rows)
         return row
 
     def remove(self, key: PartitionKey) -> None:
         """Frees the row of a partition, if it has one."""
         row = self.rows.pop(key, None)
         if row is not None:
+            self._words[_LOG_COUNT_WORD] = len(self.rows)
             row.set_state(LogState.UNUSED)
             self._free_numbers.append(row.number)
 
@@ -217,7 +220,7 @@ def encode_bounds(
     )
     checksum = xxhash.xxh3_64_intdigest(rows) if is_final else 0
     directory = path.rpartition("/")[0]  # The file may not exist yet.
-    return _HEADER.pack(FORMAT, _hash(page_cache_id(disk, directory)), lists_all_logs, checksum, directory_count) + rows
+    return _HEADER.pack(FORMAT, _hash(page_cache_id(disk, directory)), lists_all_logs, checksum, directory_count, len(logs)) + rows
 
 
 def read_bounds(disk: Disk, path: str) -> RecordedLogs | None:
@@ -227,7 +230,7 @@ def read_bounds(disk: Disk, path: str) -> RecordedLogs | None:
     if row is None or len(data) < row.size:
         return None
     rows = list(row.iter_unpack(data[: len(data) - len(data) % row.size]))
-    _, cache_hash, lists_all_logs, checksum, directory_count, *_ = rows[0]
+    _, cache_hash, lists_all_logs, checksum, directory_count, log_count, *_ = rows[0]
     if checksum and checksum != xxhash.xxh3_64_intdigest(data[row.size :]):
         return None
     logs = {}
@@ -243,7 +246,7 @@ def read_bounds(disk: Disk, path: str) -> RecordedLogs | None:
         logs=logs,
         is_from_this_boot=is_from_this_boot,
         is_final=checksum != 0,
-        lists_all_logs=lists_all_logs == 1,
+        lists_all_logs=lists_all_logs == 1 and len(logs) >= log_count,
         directory_count=directory_count,
     )
 

@@ -12,6 +12,7 @@ from raftkafka.base.disk import Persist
 from raftkafka.base.errors import ApiError
 from raftkafka.base.ids import NO_DIRECTORY_ID, DirectoryId, PartitionKey, TopicId
 from raftkafka.server.disk import PosixDisk
+from raftkafka.simulation.disk import SimDisk
 from raftkafka.storage.bounds_file import BOUNDS_FILE, MIN_ROWS, BoundsFile, LogBounds, LogState, RecordedLog, read_bounds
 from raftkafka.storage.checkpoints import HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE, PARTITION_METADATA_FILE, encode_partition_metadata
 from raftkafka.storage.directories.log_directory import LISTING_ALL_LOGS
@@ -41,6 +42,27 @@ def test_rows_stay_writable_after_the_file_has_grown(tmp_path: Path) -> None:
     recorded = read_bounds(disk, BOUNDS_FILE)
     assert recorded is not None
     assert {key: each.bounds.end_offset for key, each in recorded.logs.items()} == {key: 1_000 + key.partition for key in keys[1:]}
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_file_lists_all_logs_exactly_if_it_has_lost_no_row(seed: int) -> None:
+    rng, disk = random.Random(seed), SimDisk()
+    row = RecordedLog(LogState.COMPLETE, LogBounds())
+    keys = [PartitionKey(KEY.topic_id, partition) for partition in range(3 * MIN_ROWS)]
+    file = BoundsFile(disk, BOUNDS_FILE, dict.fromkeys(keys[:seed], row), lists_all_logs=True, directory_count=1)
+    for key in rng.choices(keys, k=100):
+        if rng.random() < 0.3:
+            file.remove(key)
+        else:
+            file.put(key, row)
+    assert read_bounds(disk, BOUNDS_FILE).lists_all_logs
+    row_bytes = 96
+    position = rng.choice(list(file.rows.values())).number * row_bytes
+    if seed % 2:
+        disk.shorten_externally(BOUNDS_FILE, position)
+    else:
+        disk.overwrite_externally(BOUNDS_FILE, position, bytes(row_bytes))
+    assert not read_bounds(disk, BOUNDS_FILE).lists_all_logs
 
 
 @pytest.mark.parametrize("change", ["truncate", "restart", "delete records", "delete log"])

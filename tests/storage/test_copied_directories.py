@@ -152,6 +152,27 @@ def test_older_log_bounds_do_not_vouch_for_an_older_log(
         assert (manager.is_copy, manager.previous_broker_epoch) == (True, -1)
 
 
+@pytest.mark.parametrize("was_stopped_for_backup", [False, True])
+def test_older_log_bounds_are_noticed_after_an_interrupted_scan(node: Node, was_stopped_for_backup: bool) -> None:
+    if was_stopped_for_backup:
+        node.stop()
+    node.back_up()
+    node.start()
+    node.run(23)
+    node.stop()
+    (node.data / CLEAN_SHUTDOWN_FILE).write_bytes(b"")  # A start does that before it scans a damaged log.
+    shutil.copytree(node.backup / "events-0", node.data / "events-0", dirs_exist_ok=True)
+    shutil.copy(node.backup / "log-bounds", node.data)
+    assert node.start().is_copy
+
+
+def test_kill_during_a_shutdown_does_not_make_the_files_a_copy(node: Node) -> None:
+    (directory,) = node.manager.placement.directories
+    node.manager._running.mark_stopped(directory, node.manager.verification.final_write(directory).data)
+    manager = node.start()
+    assert (manager.is_copy, manager.previous_broker_epoch) == (False, 17)
+
+
 @pytest.mark.parametrize("is_copied_first", [False, True], ids=["copied after the start", "copied before it"])
 def test_copy_knows_where_a_missing_log_had_ended_after_a_start_without_a_controller(node: Node, is_copied_first: bool) -> None:
     node.stop()

@@ -225,7 +225,7 @@ class CheckpointedLogMachine(LogMachine):
     @rule()
     def kill(self) -> None:
         self.world.restart()
-        assert self.world.manager.previous_broker_epoch in (1, -1)
+        assert self.world.manager.previous_broker_epoch in (1, 5, -1)  # A graceful shutdown passes on epoch 5.
         self.world.manager.registered(1)
 
 

@@ -70,6 +70,8 @@ class _Marker:
     stamps: Mapping[str, list[int]] | None = None
     has_other_bounds: bool = False
     """Whether `log-bounds` is not the file that the process has written last, or was about to write in its shutdown."""
+    has_running_bounds: bool = False
+    """Whether `log-bounds` is still the file that the process has used while it ran."""
 
 
 class RunningMarker:
@@ -100,7 +102,9 @@ class RunningMarker:
         has_older_directory = len(shutdown_epochs) > 1  # A snapshot of one disk may have been rolled back, which keeps all inodes.
         for directory, marker in self._markers.items():
             has_finished_shutdown = directory.clean and directory.clean_broker_epoch == marker.broker_epoch
-            if marker.has_other_bounds and (has_finished_shutdown or not marker.is_stopped):
+            may_have_older_bounds = marker.has_running_bounds or not marker.is_from_this_boot  # A power failure can bring any back.
+            is_shutdown_interrupted = marker.is_stopped and not has_finished_shutdown and may_have_older_bounds
+            if marker.has_other_bounds and not is_shutdown_interrupted:
                 self._markers[directory] = attrs.evolve(marker, is_copy=True, is_stopped=False)
         for directory, marker in self._markers.items():
             if marker.is_copy or has_older_directory or (marker.stamps is None and marker.is_from_this_boot and not directory.clean):
@@ -206,11 +210,13 @@ class RunningMarker:
             stamps=dict(stored["stamps"]) if "stamps" in stored else None,
         )
         recorded, found = dict(marker.stamps or {}), self._stamps(directory)
+        has_running_bounds = recorded.get(BOUNDS_FILE) == found.get(BOUNDS_FILE) and self._bounds_checksum(directory) == 0
         if marker.is_stopped or not marker.is_from_this_boot:
             recorded.pop(BOUNDS_FILE, None)  # A graceful shutdown replaces the file, and a power failure can bring an older one back.
         differs = any(found.get(name, stamp) != stamp for name, stamp in recorded.items())
         has_other_bounds = self._has_other_bounds(directory, marker, stored.get("boundsChecksum"))
-        return attrs.evolve(marker, is_copy=differs or bool(stored.get("copy")), has_other_bounds=has_other_bounds)
+        is_copy = differs or bool(stored.get("copy"))
+        return attrs.evolve(marker, is_copy=is_copy, has_other_bounds=has_other_bounds, has_running_bounds=has_running_bounds)
 
     def _has_other_bounds(self, directory: LogDirectory, marker: _Marker, recorded_checksum: int | None) -> bool:
         """Returns whether `log-bounds` is valid, but has another checksum than the recorded one. A corrupt file counts as missing."""

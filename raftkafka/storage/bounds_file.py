@@ -125,6 +125,8 @@ class RecordedLogs:
     """Whether a graceful shutdown wrote the file, after it had made the logs durable."""
     lists_all_logs: bool
     """Whether a partition without a row has never had a log in this directory."""
+    has_lost_rows: bool
+    """Whether the file has fewer rows than its first row says."""
     directory_count: int
     """The number of log directories that the node had, or 0 if an earlier release wrote the file."""
 
@@ -242,11 +244,13 @@ def read_bounds(disk: Disk, path: str) -> RecordedLogs | None:
             is_start_confirmed = checksum != 0 or _complement(bounds.min_start_offset) in words[_START_COMPLEMENT_WORD:]
             logs[key] = RecordedLog(LogState(state), bounds, is_start_confirmed)
     is_from_this_boot = cache_hash in map(_hash, current_page_cache_ids(disk, path))
+    has_lost_rows = len(logs) < log_count
     return RecordedLogs(
         logs=logs,
         is_from_this_boot=is_from_this_boot,
         is_final=checksum != 0,
-        lists_all_logs=lists_all_logs == 1 and len(logs) >= log_count,
+        lists_all_logs=lists_all_logs == 1 and not has_lost_rows,
+        has_lost_rows=has_lost_rows,
         directory_count=directory_count,
     )
 

@@ -170,6 +170,20 @@ def test_failed_directory_does_not_hide_the_loss_in_another_one(has_older_bounds
     assert manager.is_copy or KEY in manager.verification.incomplete
 
 
+def test_log_from_a_removed_directory_keeps_the_checkpoints_that_were_moved_with_it() -> None:
+    node = TwoDirectories()
+    node.manager.verification.reported()
+    log = node.create(KEY)
+    for _ in range(2):
+        log.append_as_leader(bytearray(produced(b"v")), leader_epoch=0, wall_ms=1000)
+    log.advance_log_start(1)
+    run_to_completion(node.manager.closing())
+    execute_effects(node.manager, node.disk, [])
+    for name in ("events-0", "log-start-offset-checkpoint"):
+        node.disk.rename(f"a/{name}", f"b/{name}")
+    assert node.restart(log_dirs="b").get(KEY).log_start_offset == 1
+
+
 def test_clean_shutdown_marks_only_online_directories() -> None:
     node = TwoDirectories()
     node.manager.registered(node.broker_epoch)

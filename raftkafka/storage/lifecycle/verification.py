@@ -125,7 +125,7 @@ class LogVerification:
             directory.high_watermarks[place] = source.high_watermarks.get(place, 0)
         bounds = self._recorded_bounds(source, key)
         if bounds is None:
-            if all(self._current(each) is not None for each in self._placement.directories):
+            if all(self._current(each) is not None for each in self._placement.directories) and not self._are_rows_gone():
                 directory.forget(place)  # The previous process did not have this log, so the offsets are those of an earlier topic.
             return
         knows_deletions = bounds.first_file_offset != UNKNOWN_OFFSET
@@ -191,8 +191,7 @@ class LogVerification:
     def find_missing(self) -> None:
         """Finds the logs that are missing. Call it when all logs are open."""
         current = [self._current(directory) for directory in self._placement.directories]
-        is_directory_gone = any(previous.directory_count > self._directory_count for previous in self._previous.values())
-        self._lists_all_logs = not is_directory_gone and all(previous is not None and previous.lists_all_logs for previous in current)
+        self._lists_all_logs = not self._are_rows_gone() and all(previous is not None and previous.lists_all_logs for previous in current)
         for directory in self._placement.online():
             previous = self._current(directory)
             if previous is None:
@@ -340,6 +339,10 @@ class LogVerification:
         if self.was_open(directory, key) or directory.may_claim_more(place, -1):
             return None
         return next((each for each in self._previous if self._current(each) is not None and self.was_open(each, key)), None)
+
+    def _are_rows_gone(self) -> bool:
+        """Returns whether the previous process had rows that damage has removed, or that were in a directory that is gone."""
+        return any(each.has_lost_rows or each.directory_count > self._directory_count for each in self._previous.values())
 
     def _previous_rows(self, key: PartitionKey) -> list[RecordedLog]:
         """Returns what the previous process recorded for a log, even before a reboot. The offsets may then be out of date."""
